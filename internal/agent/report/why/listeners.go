@@ -213,29 +213,11 @@ func (s *Sockets) Elsewhere(vip netip.Addr, group string, own ...uint16) (lowest
 	return lowest
 }
 
-// Misses reports whether Elsewhere knows the sockets of the group's tracked programs, and none of them is for the VIP.
-func (s *Sockets) Misses(vip netip.Addr, group string) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	own := s.ofGroup(group)
-	return len(own) > 0 && !slices.ContainsFunc(own, func(l track.Listener) bool { return accepts(l.Address.Addr(), vip) })
-}
-
-// Forget makes the next call of Elsewhere read the sockets anew.
-func (s *Sockets) Forget() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.read = time.Time{}
-}
-
-func (s *Sockets) ofGroup(group string) []track.Listener {
-	return slices.DeleteFunc(slices.Clone(s.tracked), func(l track.Listener) bool { return !api.Tracked{Groups: l.Groups}.Concerns(group) })
-}
-
 // ofProgram returns the TCP listeners of a group's tracked programs. If the agent cannot see whose the sockets are, it
 // returns all but the host's and its own.
 func (s *Sockets) ofProgram(group string, own []uint16) (list []netip.AddrPort) {
-	known := s.ofGroup(group)
+	ofOthers := func(l track.Listener) bool { return !api.Tracked{Groups: l.Groups}.Concerns(group) }
+	known := slices.DeleteFunc(slices.Clone(s.tracked), ofOthers)
 	for _, l := range known {
 		if !l.UDP {
 			list = append(list, l.Address)

@@ -46,12 +46,12 @@ func TestOtherProgramsNeitherHideNorCauseTheNote(t *testing.T) {
 func TestProgramWithOnlyUDPGetsNoNote(t *testing.T) {
 	vip := netip.MustParseAddr("10.0.0.100")
 	s := Sockets{read: time.Now().Add(time.Hour), list: listeners{at: []netip.AddrPort{netip.MustParseAddrPort("127.0.0.1:9000")}}}
-	if !s.Elsewhere(vip, "default").IsValid() || s.Misses(vip, "default") {
-		t.Error("without the program's sockets, the host's count, and prove nothing")
+	if !s.Elsewhere(vip, "default").IsValid() {
+		t.Error("without the program's sockets, the host's count")
 	}
-	for at, misses := range map[string]bool{"0.0.0.0:67": false, "10.0.0.1:67": true} {
+	for _, at := range []string{"0.0.0.0:67", "10.0.0.1:67"} {
 		s.tracked = []track.Listener{{Address: netip.MustParseAddrPort(at), UDP: true}}
-		if got := s.Elsewhere(vip, "default"); got.IsValid() || s.Misses(vip, "default") != misses {
+		if got := s.Elsewhere(vip, "default"); got.IsValid() {
 			t.Errorf("with a program on %s: %v", at, got)
 		}
 	}
