@@ -408,6 +408,7 @@ paths:
         - {name: Last-Event-ID, in: header, description: "Replaces since.", schema: {type: string}}
         - {name: node, in: query, description: "Name or id of the member whose events are wanted. The default is all members.", schema: {type: string}}
         - {name: match, in: query, description: "See /v1/services.", schema: {type: string}}
+        - {name: match_servers, in: query, description: "See /v1/services.", schema: {type: boolean, default: false}}
         - {name: trouble, in: query, description: "See /v1/services.", schema: {type: boolean, default: false}}
         - {name: sort, in: query, description: "See /v1/services.", schema: {type: string, enum: [table, trouble, connections, bytes], default: table}}
         - {name: limit, in: query, description: "See /v1/services.", schema: {type: integer, minimum: 1, maximum: 2000, default: 200}}
@@ -446,6 +447,7 @@ paths:
       parameters:
         - {name: service, in: query, description: "The key or the name of one service. Only this service then is in the response, with its destinations.", schema: {type: string}}
         - {name: match, in: query, description: "Only services with this text in their key or name, in upper or lower case.", schema: {type: string}}
+        - {name: match_servers, in: query, description: "Also services with the text of match in the address or name of a real server.", schema: {type: boolean, default: false}}
         - {name: trouble, in: query, description: "Only services with a fault.", schema: {type: boolean, default: false}}
         - {name: sort, in: query, description: "The order: that of the table, or services with faults first, or most new connections or bytes per second first.", schema: {type: string, enum: [table, trouble, connections, bytes], default: table}}
         - {name: limit, in: query, description: "The largest number of services.", schema: {type: integer, minimum: 1, maximum: 2000, default: 200}}
@@ -1356,6 +1358,7 @@ components:
         confirm: {$ref: "#/components/schemas/Seconds", description: "The time in which the change must be confirmed, counted from time. Missing if it needs no confirmation any more."}
         vips: {$ref: "#/components/schemas/VIPChange"}
         changes: {$ref: "#/components/schemas/ChangeLines"}
+        foreign: {type: boolean, description: "Only on the newest revision, and for a limited token: it has changed something outside the token's services."}
     ChangeLines:
       type: object
       description: What a revision changed, for people. The lines do not contain what a health check sends, expects or runs.

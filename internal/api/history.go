@@ -18,6 +18,9 @@ type Revision struct {
 	Confirm    ipvs.Seconds     `json:"confirm,omitempty"`    // the time within which the change must be confirmed, counted from Time; 0: it no longer needs confirmation
 	VIPs       *VIPChange       `json:"vips,omitempty"`       // nil: the same addresses as in the previous revision
 	Changes    *ChangeLines     `json:"changes,omitempty"`    // nil: the previous revision was not kept
+
+	// Foreign is set on the newest revision if it has changed something that a limited caller may not change.
+	Foreign bool `json:"foreign,omitempty"`
 }
 
 // MaxChangeLines is the maximum length of ChangeLines.Lines.

@@ -1,7 +1,10 @@
 package api
 
 import (
+	"fmt"
 	"net/netip"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
@@ -36,6 +39,23 @@ type ServicesQuery struct {
 	Trouble bool          `json:"trouble,omitempty"` // only services with a fault
 	Sort    ServicesOrder `json:"sort,omitempty"`    // empty: OrderTable
 	Limit   int           `json:"limit,omitempty"`   // 1 to MaxServices; 0: DefaultServices
+
+	// MatchServers also looks for Match in the addresses and names of the real servers.
+	MatchServers bool `json:"match_servers,omitempty"`
+}
+
+// Matches reports whether s has the text of q.Match.
+func (q ServicesQuery) Matches(s *ipvs.Service) bool {
+	if q.Match == "" {
+		return true
+	}
+
+	match := strings.ToLower(q.Match)
+	has := func(address fmt.Stringer, name string) bool {
+		return strings.Contains(address.String(), match) || strings.Contains(strings.ToLower(name), match)
+	}
+	isServer := func(d ipvs.Destination) bool { return has(d.Addr, d.Name) }
+	return has(s.Key, s.Name) || q.MatchServers && slices.ContainsFunc(s.Destinations, isServer)
 }
 
 // ServicesReport lists virtual services with their health and traffic, as the active director sees them. The

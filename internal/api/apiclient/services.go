@@ -16,6 +16,9 @@ func servicesQuery(q api.ServicesQuery) string {
 			values.Set(name, text)
 		}
 	}
+	if q.MatchServers {
+		values.Set("match_servers", "true")
+	}
 	if q.Trouble {
 		values.Set("trouble", "true")
 	}

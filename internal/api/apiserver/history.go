@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"slices"
 	"strconv"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
@@ -13,6 +14,11 @@ func (rs *resources) getHistory(w http.ResponseWriter, r *http.Request) error {
 	revisions, err := rs.agent.History(r.Context())
 	if err != nil {
 		return err
+	}
+
+	if newest := len(revisions) - 1; newest > 0 && api.KindOf(rs.checkRevision(r, revisions[newest].Revision)) == api.Forbidden {
+		revisions = slices.Clone(revisions)
+		revisions[newest].Foreign = true
 	}
 	return writeJSON(w, orEmpty(revisions))
 }

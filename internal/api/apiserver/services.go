@@ -41,6 +41,9 @@ func readServicesQuery(r *http.Request) (q api.ServicesQuery, err error) {
 			return q, api.NewProblem(api.Malformed, fmt.Sprintf("limit %q: want 1 to %d", text, api.MaxServices))
 		}
 	}
+	if q.MatchServers, err = boolQuery(r, "match_servers"); err != nil {
+		return q, err
+	}
 	q.Trouble, err = boolQuery(r, "trouble")
 	return q, err
 }
