@@ -3,7 +3,9 @@ package web
 import (
 	"crypto/rand"
 	"crypto/subtle"
+	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"net"
 	"net/http"
@@ -40,7 +42,7 @@ func NewLocal(agent http.RoundTripper, log *slog.Logger) *Local {
 			}
 		},
 		ErrorHandler: func(w http.ResponseWriter, _ *http.Request, err error) {
-			http.Error(w, "the agent does not answer: "+err.Error(), http.StatusBadGateway)
+			http.Error(w, unreachable(err), http.StatusBadGateway)
 		},
 		ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelDebug),
 	}
@@ -49,6 +51,16 @@ func NewLocal(agent http.RoundTripper, log *slog.Logger) *Local {
 	mux.Handle("/v1/", proxy)
 	l.served = http.NewCrossOriginProtection().Handler(http.StripPrefix(strings.TrimSuffix(l.path, "/"), mux))
 	return l
+}
+
+// unreachable says why a request has not reached the agent, or has had no answer. The error of a socket tells the
+// reader of the page nothing more. Others do, such as that of a certificate.
+func unreachable(err error) string {
+	_, ofSocket := errors.AsType[*net.OpError](err)
+	if ofSocket || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
+		return "the agent does not answer; check that it runs, or run ipvs-ha ui on another node"
+	}
+	return "the agent does not answer: " + err.Error()
 }
 
 // URL returns the link that opens the page once. address is where l is served.

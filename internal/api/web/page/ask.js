@@ -1,218 +1,217 @@
-// The questions before a change. Each says what happens to connections.
-
-import { span } from "./draw.js";
-import { groupsOf, groupsText, servedBy } from "./groups.js";
-import { lineItems, linesOf } from "./history.js";
-import { $, count, prose } from "./parts.js";
+// The question before a change. Its text follows the state, and once the user has agreed, it stays until there is a result.
+import { readTimeout, request } from "./agent.js";
+import { attempt, changeLimit } from "./attempt.js";
+import { confirm, drainDirector, rollback, transfer, undrainDirector } from "./changes.js";
+import { drainServer, limitDrain, undrainServer } from "./drains.js";
+import { say } from "./draw.js";
+import { lineItems } from "./history.js";
+import { $, input, prose } from "./parts.js";
+import { isCurrent, takesChanges, view } from "./view.js";
 import { consequences } from "./warnings.js";
 
-// What a planned move does to connections.
-const moveEffect = ({ services }) => (services > 0 ? "Open connections to services continue. " : "") + "Connections to a program on the director, such as haproxy, end. New ones may wait for a moment.";
+/** @import {Outcome} from "./attempt.js" */
+/** @import {Answers, Change, Question, Send, Status} from "./types.js" */
 
-const deadlineEffect = "At a deadline, TCP connections break and UDP flows move to other servers.";
-
-/** @typedef {{address: string, port?: number, service?: string, only?: string, name?: string, reason?: string}} Drain */
-
-/**
- * @param {string} service
- * @param {string} address with its port
- * @returns {Drain}
- */
-function serverIn(service, address) {
-  const [, host, port] = address.match(/^\[?(.*?)\]?:(\d+)$/);
-  return { address: host, port: Number(port), service };
-}
-
-/**
- * @param {Drain} server
- * @param {Function} request
- * @returns {Promise<Drain[]>} the drains that cover it
- */
-async function drainsOf({ address, port, service }, request) {
-  const drains = (await request("GET", "drains")).filter((d) => !d.deleted && (!d.drain.only || d.services.includes(service))).map((d) => d.drain);
-  return drains.filter((d) => d.address === address && (!d.port || d.port === port) && (!d.service || d.service === service));
-}
-
-/**
- * @param {Drain} drain
- * @param {Function} request
- * @returns {Promise<Drain[]>} the drains of the other addresses of its machine
- */
-async function siblingsOf({ name, address, port, service, only }, request) {
-  const drains = name ? (await request("GET", "drains")).filter((d) => d.services.length > 0).map((d) => d.drain) : [];
-  return drains.filter((d) => d.name === name && d.service === service && d.only === only && (d.address !== address || d.port !== port));
-}
-
-/**
- * @param {{pending?: string, warnings?: object[], deadline?: string, ended?: boolean}} result
- * @returns {string} sentences, each after a space
- */
-function drainEffect({ pending, warnings, deadline, ended }) {
-  const end = ended ? " Its connections are ended." : deadline ? ` Its remaining connections end in ${span(Date.parse(deadline) - Date.now())}.` : "";
-  return end + consequences({ warnings }) + (pending ? ` It may still get new connections: ${pending}` : "");
-}
-
-// The changes that the page can make. Each returns its question and the function that makes the change, which returns a sentence.
+/** @type {Record<string, Change>} */
 const changes = {
-  "drain-director": ({ node }, { status }, request) => {
-    const served = servedBy(status, node), owned = served.filter((g) => g.one_owner), anycast = served.filter((g) => !g.one_owner);
-    return {
-      title: `Drain ${node}?`,
-      text: (served.length > 0 ? "" : "Connections are not affected. ") +
-        (owned.length > 0 ? `Another director takes over${status.groups ? ` ${groupsText(owned)}` : ""} now. ${moveEffect(status)} ` : "") +
-        (anycast.length > 0 ? `${node} stops serving ${groupsText(anycast)}, and routers move the connections to the other directors. ` : "") +
-        `Until you undrain ${node}, it serves only if no other director can.`,
-      verb: "Drain",
-      async run() {
-        const { still_active: reason, unserved, warning } = await request("PATCH", "members/" + encodeURIComponent(node), { body: { drained: true } });
-        return (reason ? `${node} is drained, but still active: ${reason}` : `${node} is drained.`) + (unserved ? ` Others have not taken over ${unserved}` : "") +
-          (warning ? ` Warning: ${warning}.` : "");
-      },
-    };
-  },
-  "undrain-director": ({ node }, { status }, request) => ({
-    title: `Undrain ${node}?`, verb: "Undrain",
-    text: `${node} can take over again. VIPs return to it only with failback.` +
-      (status.groups?.some((g) => !g.one_owner) ? ` Routers may move connections of the anycast groups to ${node}.` : ""),
-    async run() {
-      await request("PATCH", "members/" + encodeURIComponent(node), { body: { drained: false } });
-      return `${node} is not drained any more.`;
-    },
-  }),
-  transfer: ({ node, group }, { status }, request) => {
-    const what = status.groups ? `group ${group}` : "the VIPs", owner = groupsOf(status, true).find((g) => g.name === group)?.owner;
-    return {
-      title: `Move ${what} to ${node}?`, verb: "Move",
-      text: `${node} takes over${owner ? ` from ${owner.node}` : ""} now. ${moveEffect(status)} If failback is set, it may undo the move.`,
-      async run() {
-        await request("POST", `groups/${encodeURIComponent(group)}/transfer?` + new URLSearchParams({ to: node }));
-        return `${node} took over ${what}.`;
-      },
-    };
-  },
-  "drain-server": ({ service, address, active, clients }, _, request) => {
-    const server = serverIn(service, address), host = server.address;
-    const drain = ({ all, deadline }) => ({ ...(all ? { address: host } : server), ...(deadline && { deadline }) });
-    const except = Number(clients) > 0 ? `, except from its persistent clients (${clients}), which stay until they stop returning or a deadline passes` : "";
-    return {
-      title: `Drain ${address}?`, verb: "Drain", message: true, all: `Drain ${host} in all services, on all ports`, deadline: "",
-      text: `The server gets no new connections of ${service}${except}. Its open connections (${active}) continue until they end. ${deadlineEffect}`,
-      proposal: (answers) => ({ drain: drain(answers) }),
-      async run(answers) {
-        const result = await request("POST", "drains", { body: { ...drain(answers), reason: answers.message } });
-        return `${answers.all ? host : address} is drained.` + drainEffect(result);
-      },
-    };
-  },
-  "limit-drain": ({ service, address }, _, request) => {
-    const server = serverIn(service, address);
-    // The server's drain is repeated, because a second one would outlast the undrain of the first.
-    const drain = async ({ deadline }) => ({ ...((await drainsOf(server, request))[0] ?? server), by: undefined, deadline });
-    return {
-      title: `Set a deadline for ${address}?`, verb: "Set deadline", deadline: "5m",
-      text: `The deadline holds in all services that this drain covers. ${deadlineEffect} An earlier deadline stays.`,
-      proposal: async (answers) => ({ drain: await drain(answers) }),
-      async run(answers) {
-        const body = await drain(answers), result = await request("POST", "drains", { body });
-        for (const d of await siblingsOf(body, request)) await request("POST", "drains", { body: { ...d, by: undefined, deadline: body.deadline } });
-        return `${address} has a deadline.` + drainEffect(result);
-      },
-    };
-  },
-  "undrain-server": ({ service, address }, _, request) => ({
-    title: `Undrain ${address}?`, text: "The server gets new connections again, according to its weight. If it was drained in other services too, or by its name, that ends as well.", verb: "Undrain",
-    async run() {
-      for (const d of await drainsOf(serverIn(service, address), request)) {
-        const target = new URLSearchParams({ address: d.address });
-        if (d.port) target.set("port", d.port);
-        if (d.service) target.set("service", d.service);
-        if (d.only) target.set("only", d.only);
-        await request("DELETE", "drains?" + target);
-      }
-      return `${address} is not drained any more.`;
-    },
-  }),
-  confirm: ({ revision }, _, request) => ({
-    title: `Confirm revision ${revision}?`, text: "The change stays. Connections are not affected.", verb: "Confirm",
-    async run() {
-      await request("POST", `history/${revision}/confirm`);
-      return `Revision ${revision} is confirmed.`;
-    },
-  }),
-  // newest is the revision that the page showed as the current one. The agent refuses the change if there is a newer one.
-  rollback: ({ revision, newest, undo }, { history }, request) => {
-    const headers = { "Idempotency-Key": crypto.randomUUID(), "If-Match": `"${newest}"` }; // a second attempt changes nothing more
-    const later = history.filter((r) => r.revision > Number(revision));
-    return {
-      title: undo ? `Undo revision ${newest}?` : `Restore revision ${revision}?`, verb: undo ? "Undo" : "Restore", message: true,
-      text: `All directors get the table of revision ${revision} again${undo ? "" : `, which undoes ${count(later.length, "later change")}`}. ` +
-        "Connections to services and real servers that this table lacks end, after any delete delay; all others continue.",
-      proposal: () => ({ rollback: Number(revision) }),
-      undone: { lines: later.toReversed().flatMap((r) => linesOf(r).lines.map((line) => `undoes revision ${r.revision}: ${line}`)) },
-      async run({ message }) {
-        const result = await request("POST", `history/${revision}/rollback?` + new URLSearchParams({ message }), { body: {}, headers });
-        const late = result.pending.map((p) => ` ${p.node} does not have it yet: ${p.reason}.`).join("");
-        return (result.changed ? `Revision ${result.revision} has the table of revision ${revision}.` : "The table was the same, so nothing has changed.") + consequences(result) + late;
-      },
-    };
-  },
+  "drain-director": drainDirector, "undrain-director": undrainDirector, transfer, confirm, rollback,
+  "drain-server": drainServer, "limit-drain": limitDrain, "undrain-server": undrainServer,
 };
 
-let newest; // only the answer to this request for a plan is shown
+const readingTime = 1000; // milliseconds; a click that comes sooner after a new text was meant for the former one
 
-// foresee shows what a change would do. proposal is undefined for a change that has no plan. If the change has a difference,
-// the user cannot agree before it is shown. undone stands in for the difference if the plan fails.
-async function foresee(proposal, undone, request) {
-  $("#q-plan").textContent = proposal ? "Checking the effect on traffic..." : "";
-  $("#q-difference").hidden = true;
-  $("#q-do").disabled = Boolean(undone);
-  const asked = newest = proposal && Promise.resolve(proposal).then((body) => request("POST", "plan", { body })).catch((error) => ({ error }));
-  const plan = await asked;
-  if (asked !== newest || !plan) return;
-  const text = plan.error ? `The effect on traffic is not known: ${plan.error.message}` : consequences(plan.changes ? { warnings: plan.warnings } : plan);
-  $("#q-plan").replaceChildren(...prose(text.trim()));
-  if (!undone) return;
-  const changes = plan.changes ?? undone;
-  $("#q-difference ul").replaceChildren(...lineItems(plan.changes?.lines.length === 0 ? { lines: ["nothing: the tables are the same"] } : changes));
-  $("#q-difference").hidden = false;
-  $("#q-do").disabled = false;
+const dialog = /** @type {HTMLDialogElement} */ ($("#question"));
+const form = /** @type {HTMLFormElement} */ ($("#question form"));
+const deadlines = /** @type {HTMLSelectElement} */ ($("#q-deadline select"));
+
+/**
+ * @typedef {object} Asking
+ * @property {(status: Status) => Question} word returns the question for a status
+ * @property {(result: string) => void} resolve
+ * @property {string} meaning what the text that is shown promises
+ * @property {number} [reworded] when that last changed
+ * @property {string} [basis] what the newest plan depends on
+ * @property {AbortController} [planning] of the newest plan
+ * @property {boolean} [blind] the difference is not shown yet
+ * @property {number} [sent] when the running attempt began
+ * @property {Outcome} [outcome] of the last attempt, or of an earlier one that may have changed something
+ */
+
+/** @type {Asking | null} */
+let asking = null;
+
+const shownStatus = () => /** @type {Status} */ (view.status); // no button exists without one
+
+/** @returns {Answers} */
+const answers = () => ({ message: input("#q-message input").value.trim(), all: input("#q-all input").checked, deadline: deadlines.value });
+
+/** The numbers of connections change all the time, and promise nothing. */
+const meaningOf = (/** @type {Question} */ q) => q.obsolete || q.text.replace(/\(\d+\)/g, "");
+
+/**
+ * Shows what a change would do. If it has a difference, the user cannot agree before that is shown.
+ * @param {Asking} a
+ * @param {Question} question
+ */
+async function foresee(a, { proposal, undone }) {
+  if (!proposal) return;
+  a.planning?.abort();
+  a.planning = new AbortController();
+  const { signal } = a.planning;
+
+  const plan = await Promise.resolve(proposal(answers()))
+    .then((body) => request("POST", "plan", { body, signal: AbortSignal.any([signal, readTimeout()]), priority: "high" }))
+    .catch((error) => ({ error }));
+  if (signal.aborted) return;
+
+  const effect = consequences(plan.changes ? { warnings: plan.warnings } : plan);
+  $("#q-plan").replaceChildren(...prose(plan.error ? `The effect on traffic is not known: ${plan.error.message}` : effect.trim()));
+  if (undone) {
+    const lines = plan.changes?.lines.length === 0 ? { lines: ["nothing: the tables are the same"] } : plan.changes ?? undone;
+    $("#q-difference ul").replaceChildren(...lineItems(lines));
+    $("#q-difference").hidden = false;
+  }
+  a.blind = false;
+  drawQuestion();
 }
 
-// ask asks before a change and makes it. It returns a sentence about the result, or nothing if the user cancels. After an error the
-// question stays, so that the user can try again.
-export function ask(action, data, view, request) {
-  const { title, text, verb, message, all, deadline, proposal, undone, run } = changes[action](data, view, request);
-  const dialog = $("#question"), form = dialog.querySelector("form");
+/**
+ * @param {Question} question
+ * @returns {string} why the user cannot agree now; empty if nothing prevents it
+ */
+function hindrance({ obsolete }) {
+  if (!isCurrent()) return "The state is unknown, because the agent does not answer.";
+  if (obsolete) return `This question is outdated: ${obsolete}.`;
+  return takesChanges() ? "" : "The cluster takes no changes now.";
+}
+
+/**
+ * @param {Asking} a
+ * @param {Question} question
+ */
+function followState(a, question) {
+  if (meaningOf(question) !== a.meaning) {
+    a.meaning = meaningOf(question);
+    a.reworded = performance.now();
+  }
+  say($("#q-text"), question.obsolete ? "" : question.text);
+  say($("#q-state"), hindrance(question) || (a.reworded ? "The state has changed, and with it the text above." : ""));
+  $("#q-plan").hidden = Boolean(question.obsolete);
+
+  const servers = [...view.open.values()].map((open) => open.state?.destinations?.map((d) => [d.state, d.serving > 0]));
+  const { all, deadline } = answers();
+  const { revision, nodes } = shownStatus();
+  const basis = JSON.stringify([all, deadline, revision, nodes.map((n) => n.state), servers]);
+  if (basis !== a.basis && !question.obsolete) {
+    a.basis = basis;
+    foresee(a, question);
+  }
+}
+
+/** Brings the open question up to date. */
+export function drawQuestion() {
+  if (!asking) return;
+  const question = asking.word(shownStatus());
+  const { sent, blind, outcome } = asking;
+  const running = sent !== undefined;
+  // A running change alters the state itself, which does not make its question outdated.
+  if (!running) followState(asking, question);
+
+  $("#q-progress").hidden = !running;
+  if (running) say($("#q-waited"), `${Math.floor((performance.now() - sent) / 1000)} s of at most ${changeLimit / 1000} s`);
+  dialog.setAttribute("closedby", running ? "none" : "closerequest");
+  for (const field of form.elements) field.toggleAttribute("disabled", running);
+  input("#q-do").disabled = running || Boolean(blind || hindrance(question));
+  say($("#q-cancel"), mayHaveChanged(outcome) ? "Close" : "Cancel");
+}
+
+const mayHaveChanged = (/** @type {Outcome | undefined} */ outcome) => outcome !== undefined && outcome.state !== "refused";
+
+/**
+ * Makes the change, unless it would do something else than the user has read.
+ * @param {Asking} a
+ * @param {Send} send
+ * @returns {Promise<string>}
+ */
+async function runAsRead(a, send) {
+  const justReworded = a.reworded !== undefined && performance.now() - a.reworded < readingTime;
+  const question = a.word(await send("GET", "status")); // the stream may be a second behind
+  if (justReworded || meaningOf(question) !== a.meaning) throw new Error("the state has just changed; read the question again");
+  return question.run(send, answers());
+}
+
+/** @param {SubmitEvent} submit */
+async function agree(submit) {
+  submit.preventDefault();
+  const a = asking;
+  if (!a || a.sent !== undefined) return;
+
+  a.sent = performance.now();
+  say($("#q-error"), "");
+  drawQuestion();
+  $("#q-progress").focus(); // the buttons are disabled, and would drop the focus
+  const outcome = await attempt(a.word(shownStatus()).title, (send) => runAsRead(a, send));
+  a.sent = undefined;
+
+  // A refusal says nothing about an earlier attempt whose outcome is unknown.
+  const earlier = outcome.state === "refused" && mayHaveChanged(a.outcome) ? a.outcome : undefined;
+  a.outcome = earlier ?? outcome;
+  if (outcome.state === "done") {
+    dismiss();
+    return;
+  }
+  say($("#q-error"), earlier ? `${earlier.text} At this attempt: ${outcome.text}` : outcome.text);
+  drawQuestion();
+  $("#q-cancel").focus();
+}
+
+/** Closes the question, unless its change is running. */
+export function dismiss() {
+  if (!asking || asking.sent !== undefined) return;
+  const { planning, resolve, outcome } = asking;
+  asking = null;
+  planning?.abort();
+  dialog.close();
+  resolve(outcome?.text ?? "");
+}
+
+/**
+ * Asks before a change, and makes it. After an error the question stays, so that the user can try again.
+ * @param {string} action
+ * @param {Record<string, string>} data of its button
+ * @returns {Promise<string>} a sentence about the result; empty if the user has not agreed
+ */
+export function ask(action, data) {
+  if (asking) return Promise.resolve("");
+  const id = crypto.randomUUID();
+  const word = (/** @type {Status} */ status) => changes[action]({ ...data, id }, status);
+  const question = word(shownStatus());
+
   form.reset();
-  $("#q-title").replaceChildren(...prose(title));
-  $("#q-text").textContent = text;
-  $("#q-do").textContent = verb;
-  $("#q-error").textContent = "";
-  $("#q-message").hidden = !message;
-  $("#q-all").hidden = !all;
-  $("#q-all span").textContent = all ?? "";
-  $("#q-deadline").hidden = deadline === undefined;
-  form.deadline.value = deadline ?? "";
-  // A question that suggests a deadline needs one.
-  form.deadline.options[0].disabled = Boolean(deadline);
-  const answers = () => ({ message: form.message.value.trim(), all: form.all.checked, deadline: form.deadline.value });
-  form.all.onchange = form.deadline.onchange = () => foresee(proposal?.(answers()), undone, request);
-  form.all.onchange();
-  dialog.showModal();
+  $("#q-title").replaceChildren(...prose(question.title));
+  say($("#q-do"), question.verb);
+  say($("#q-error"), "");
+  say($("#q-plan"), question.proposal ? "Checking the effect on traffic..." : "");
+  $("#q-difference").hidden = true;
+  $("#q-message").hidden = !question.message;
+  $("#q-all").hidden = !question.all;
+  say($("#q-all span"), question.all ?? "");
+  $("#q-deadline").hidden = question.deadline === undefined;
+  deadlines.value = question.deadline ?? "";
+  deadlines.options[0].disabled = Boolean(question.deadline); // a question that suggests a deadline needs one
+
   return new Promise((resolve) => {
-    let result;
-    $("#q-cancel").onclick = () => dialog.close();
-    dialog.onclose = () => dialog.open || resolve(result); // the event comes late, and may be that of the previous question
-    form.onsubmit = async (submit) => {
-      submit.preventDefault();
-      $("#q-do").disabled = true;
-      try {
-        result = await run(answers());
-        dialog.close();
-      } catch (error) {
-        $("#q-error").textContent = error.status === 412 ? "The table has changed since this difference was shown, so nothing was done. Cancel, and look at the new change." : error.message;
-        $("#q-do").disabled = error.status === 412;
-      }
-    };
+    asking = { word, resolve, meaning: meaningOf(question), blind: Boolean(question.undone) };
+    drawQuestion();
+    dialog.showModal();
   });
 }
+
+form.addEventListener("submit", agree);
+form.addEventListener("change", drawQuestion);
+$("#q-cancel").addEventListener("click", dismiss);
+dialog.addEventListener("close", () => {
+  if (dialog.open) return; // the event comes late, and is that of the previous question
+  if (asking?.sent === undefined) dismiss();
+  else dialog.showModal(); // a browser without closedby lets Escape close any dialog
+});

@@ -5,7 +5,7 @@ import { groupsHeadline, groupsIn, groupsText } from "./groups.js";
 import { $, prose, tenure, withNames } from "./parts.js";
 import { agentIsLate, servicesAreFresh, view } from "./view.js";
 
-/** @import {Judgement, Status} from "./types.js" */
+/** @import {Judgement, Report, Status} from "./types.js" */
 /** @typedef {{state: "outage" | "failing" | "weak" | "unknown" | "good", headline: string, reason: string}} Verdict */
 
 /**
@@ -72,6 +72,25 @@ function banner(s) {
   return shown;
 }
 
+const onlyServersDown = /^\d+ servers? (is|are) down$/; // as servers.Trouble words it
+
+/**
+ * Counts the services that work. One with a dead server does, if others take its clients.
+ * @param {Status} s
+ * @param {Report} report the worst first
+ * @returns {string}
+ */
+function working(s, { total, trouble, services }) {
+  if (s.judgement.service === "none") return "0";
+
+  // The agent's judgement says whether clients suffer. If they do, any other fault may be the reason.
+  const allServed = s.judgement.service === "full" || s.judgement.service === "degraded";
+  const failing = services.filter((one) => one.fault && (one.up === 0 || !allServed && !onlyServersDown.test(one.fault)));
+  const unlisted = trouble - services.filter((one) => one.fault).length;
+  const mayFailUnlisted = unlisted > 0 && (!allServed || services.at(-1)?.up === 0);
+  return mayFailUnlisted ? "?" : (total - failing.length).toLocaleString();
+}
+
 /**
  * Returns the totals, as value and label. Sums need all services, so a very large table has none.
  * @param {Status} s
@@ -83,7 +102,7 @@ function totals(s) {
   const vips = (s.groups ?? []).reduce((total, g) => total + g.vip_count, s.vip_count);
   /** @type {[string, string][]} */
   const all = [[`${s.nodes.filter((n) => n.state !== "unreachable").length}/${s.nodes.length}`, "nodes up"], [vips.toLocaleString(), vips === 1 ? "VIP" : "VIPs"]];
-  if (s.services > 0) all.push([`${report ? (report.total - report.trouble).toLocaleString() : "?"}/${s.services.toLocaleString()}`, "services OK"]);
+  if (s.services > 0) all.push([`${report ? working(s, report) : "?"}/${s.services.toLocaleString()}`, "services OK"]);
   if (s.services > 0 && list.length === report?.total) all.push([`${sum("up")}/${sum("servers")}`, "servers in use"], [amount(sum("open")), "open"], [amount(sum("connections_per_second")), "new/s"]);
   return all;
 }

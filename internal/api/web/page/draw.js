@@ -54,6 +54,13 @@ export function span(milliseconds) {
   return s < 48 * 3600 ? `${Math.floor(s / 3600)} h` : `${Math.floor(s / 86400)} days`;
 }
 
+// timeLeft returns the time until a deadline. Unlike span, it does not turn five minutes into four within a moment.
+export function timeLeft(milliseconds) {
+  if (milliseconds < 55000) return span(milliseconds);
+  const minutes = Math.round(milliseconds / 60000);
+  return [[Math.floor(minutes / 60), "h"], [minutes % 60, "min"]].filter(([n]) => n).flat().join(" ");
+}
+
 // clock returns a local time with its zone, and with its date unless that is today.
 export function clock(text) {
   const time = new Date(text), today = time.toDateString() === new Date().toDateString();

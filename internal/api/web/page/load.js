@@ -1,18 +1,17 @@
 // Keeps the view up to date. A stream brings the status, the services and the events; the rest is fetched when these change.
-import { follow, Refusal, request } from "./agent.js";
+import { Refusal, request } from "./agent.js";
+import { followTogether, pause } from "./tabs.js";
 import { unfoldFaulty } from "./unfold.js";
-import { trendMemory, view } from "./view.js";
+import { isLimited, trendMemory, view } from "./view.js";
 
 /** @import {ClusterEvent, Report, Status} from "./types.js" */
 
 export const shownServices = 200; // the agent filters and sorts, so a large table costs the browser nothing
 const keptEvents = 200;
-const retry = 2000; // milliseconds
 const roleEvents = new Set(["active", "standby", "serving", "reserve", "withdrawn", "started", "outage", "outage-ended"]);
 
 let changed = () => {};
-const pause = () => new Promise((resolve) => setTimeout(resolve, retry));
-const message = (/** @type {unknown} */ error) => (error instanceof TypeError ? "the network or the agent is down" : /** @type {Error} */ (error).message);
+const message = (/** @type {unknown} */ error) => /** @type {Error} */ (error).message;
 
 /**
  * Returns a function that asks for a run of load. Runs do not overlap, and one that fails is repeated.
@@ -80,6 +79,9 @@ export const loadOpen = loader(async () => {
       if (error instanceof Refusal && error.status === 404) open.state = undefined; // deleted
     }
   }));
+
+  const showsDrain = [...view.open.values()].some((open) => open.state?.states?.drained);
+  view.drains = isLimited() && showsDrain ? await request("GET", "drains") : null;
 });
 
 /** @param {Report} report */
@@ -92,11 +94,9 @@ function recordTrends(report) {
   for (const [key, points] of view.trends) if (now - points[points.length - 1][0] > trendMemory) view.trends.delete(key);
 }
 
-/**
- * @param {Status} status
- * @param {Status | null} before null on a new stream
- */
-function takeStatus(status, before) {
+/** @param {Status} status */
+function takeStatus(status) {
+  const before = view.lost ? null : view.status;
   const differs = (/** @type {(s: Status) => unknown} */ part) => !before || JSON.stringify(part(before)) !== JSON.stringify(part(status));
   [view.status, view.received, view.lost] = [status, Date.now(), ""];
   if (!before) loadCaller();
@@ -106,38 +106,35 @@ function takeStatus(status, before) {
 
 /** @param {ClusterEvent} event */
 function takeEvent(event) {
-  view.events = [event, ...view.events.filter((e) => e.id !== event.id)].sort((x, y) => Date.parse(y.time) - Date.parse(x.time)).slice(0, keptEvents);
+  if (view.events.some((e) => e.id === event.id)) return; // each new stream repeats the recent ones
+  view.events = [event, ...view.events].sort((x, y) => Date.parse(y.time) - Date.parse(x.time)).slice(0, keptEvents);
   if (roleEvents.has(event.kind)) loadTimeline();
+}
+
+/** @param {Report} report */
+function takeServices(report) {
+  [view.worst, view.reported, view.problem] = [report, Date.now(), ""];
+  recordTrends(report);
+  unfoldFaulty(report);
+  if (document.hidden) return; // the tabs that somebody looks at need the connections
+  loadSelected();
+  loadOpen();
 }
 
 /**
  * Follows the agent for as long as the page is open.
  * @param {() => void} onChange
- * @returns {Promise<never>}
  */
-export async function keepLoading(onChange) {
+export function keepLoading(onChange) {
   changed = onChange;
-  for (let since = ""; ; await pause()) {
-    /** @type {Status | null} */
-    let before = null;
-    const query = new URLSearchParams({ sort: "trouble", limit: String(shownServices), ...(since && { since }) });
-    view.lost = await follow("stream?" + query, (kind, data, id) => {
-      view.heard = Date.now();
-      if (kind === "status") {
-        takeStatus(data, before);
-        before = data;
-      } else if (kind === "event") {
-        since = id;
-        takeEvent(data);
-      } else if (kind === "services") {
-        [view.worst, view.reported, view.problem] = [data, Date.now(), ""];
-        recordTrends(data);
-        unfoldFaulty(data);
-        loadSelected();
-        loadOpen();
-      } else if (kind === "problem") view.problem = data.detail;
-      changed();
-    }).then(() => "the agent has closed the connection", message);
+  followTogether({ sort: "trouble", limit: String(shownServices) }, (kind, data) => {
+    if (kind === "lost") view.lost = data;
+    else view.heard = Date.now();
+
+    if (kind === "status") takeStatus(data);
+    else if (kind === "event") takeEvent(data);
+    else if (kind === "services") takeServices(data);
+    else if (kind === "problem") view.problem = data.detail;
     changed();
-  }
+  });
 }

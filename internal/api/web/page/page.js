@@ -1,10 +1,11 @@
 // The page of a cluster: it connects the view, its sections, and what the user does.
-import { request } from "./agent.js";
-import { ask } from "./ask.js";
+import { ask, dismiss, drawQuestion } from "./ask.js";
+import { interrupted } from "./attempt.js";
 import { drawBanner } from "./banner.js";
 import { clock, el, say } from "./draw.js";
 import { drawEvents } from "./events.js";
 import { drawFaults } from "./faults.js";
+import { placeOf } from "./focus.js";
 import { drawHistory } from "./history.js";
 import { keepLoading, loadHistory, loadOpen, loadSelected, shownServices } from "./load.js";
 import { drawNodes } from "./nodes.js";
@@ -12,8 +13,8 @@ import { $, input, serviceURL } from "./parts.js";
 import { drawServices } from "./services.js";
 import { admit } from "./signin.js";
 import { drawTimeline } from "./timeline.js";
-import { toggleAll } from "./unfold.js";
-import { view } from "./view.js";
+import { keepOpen, toggleAll } from "./unfold.js";
+import { agentNow, view } from "./view.js";
 import { drawTracked, drawVIPs } from "./vips.js";
 
 const sortable = /** @type {HTMLElement[]} */ ([...document.querySelectorAll("th[data-sort]")]);
@@ -22,13 +23,15 @@ let arriving = false; // the page scrolls to what the URL names, as soon as that
 
 function draw() {
   const { status, caller } = view, focused = document.activeElement;
+  const refocus = placeOf(focused);
   drawing = false;
   drawBanner();
   say($("#caller"), !caller.caller ? "" : `${caller.caller}, ${caller.may.length ? caller.role : "read only"}${caller.only?.length ? ` for ${caller.only.join(", ")}` : ""}`);
   if (!status) return;
   $("#sections").hidden = $("nav").hidden = false;
   for (const section of [drawFaults, drawNodes, drawServices, drawVIPs, drawTracked, drawTimeline, drawHistory, drawEvents]) section(status);
-  if (focused !== document.activeElement && focused instanceof HTMLElement && focused.isConnected) focused.focus({ preventScroll: true }); // its row has moved
+  if (focused !== document.activeElement) refocus(); // its row has moved, or its button is gone
+  drawQuestion();
   const open = view.open.get(view.linked);
   if (arriving && (view.worst || view.problem) && (!open || open.state || open.problem)) {
     arriving = false;
@@ -46,7 +49,8 @@ function redraw() {
 /** Asks for the services that the filter and the order select. */
 function select() {
   const match = input("#filter [name=match]").value.trim(), trouble = input("#filter [name=trouble]").checked;
-  view.query = match || trouble || order !== "trouble" ? String(new URLSearchParams({ sort: order, limit: String(shownServices), match, trouble: String(trouble) })) : "";
+  const query = new URLSearchParams({ sort: order, limit: String(shownServices), match, match_servers: "true", trouble: String(trouble) });
+  view.query = match || trouble || order !== "trouble" ? String(query) : "";
   for (const th of sortable) th.ariaSort = th.dataset.sort !== order ? null : order === "table" ? "ascending" : "descending";
   loadSelected();
 }
@@ -69,12 +73,20 @@ function toggle(service) {
   loadOpen();
 }
 
+/**
+ * Shows the result of a change. It stays until it is closed, so without its time it would pass for the present state.
+ * @param {string} result
+ */
+function report(result) {
+  $("#result").replaceChildren(clock(new Date(agentNow()).toISOString()), `: ${result}`);
+}
+
 /** @param {MouseEvent} click */
 async function act(click) {
   const target = /** @type {Element} */ (click.target).closest("a, button");
   if (!(target instanceof HTMLElement) || click.ctrlKey || click.metaKey || click.shiftKey) return;
   const { do: action, open, unfold, range, ...data } = target.dataset;
-  if (target instanceof HTMLAnchorElement && target.closest("dialog")) $("#q-cancel").click();
+  if (target instanceof HTMLAnchorElement && target.closest("dialog")) dismiss();
   if (open) {
     click.preventDefault();
     toggle(open);
@@ -83,9 +95,11 @@ async function act(click) {
   else if (range) view.range = Number(range);
   else if (target.id === "dismiss") say($("#result"), "");
   else if (action) {
-    const result = await ask(action, data, view, request);
-    // The result stays until it is closed, so without its time it would pass for the present state.
-    $("#result").replaceChildren(...(result ? [clock(new Date().toISOString()), `: ${result}`] : []));
+    const refocus = placeOf(target);
+    if (data.service) keepOpen(data.service);
+    const result = await ask(action, /** @type {Record<string, string>} */ (data));
+    if (result) report(result);
+    refocus();
     loadOpen();
     loadHistory();
   }
@@ -106,5 +120,6 @@ document.addEventListener("click", act);
 addEventListener("hashchange", arrive);
 addEventListener("resize", redraw);
 setInterval(redraw, 1000); // ages grow, and what is old becomes unknown
+say($("#result"), interrupted());
 arrive();
 keepLoading(redraw);

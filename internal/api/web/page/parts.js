@@ -1,6 +1,6 @@
 // Small pieces that all sections of the page use.
 import { el, span } from "./draw.js";
-import { may, takesChanges, view } from "./view.js";
+import { isCurrent, may, takesChanges, view } from "./view.js";
 
 /** @typedef {Element | string | false | null | undefined} Child */
 
@@ -41,7 +41,7 @@ export function tenure({ node, alone, seconds, cause, cause_seconds = 0, first }
 }
 
 /**
- * Returns a button for a change, or nothing if the caller lacks the right or the cluster would refuse it.
+ * Returns a button for a change, or nothing if the caller lacks the right, the state is unknown or the cluster would refuse it.
  * The agent decides; the page only hides buttons.
  * @param {string} right as the agent names it
  * @param {string} text
@@ -49,7 +49,7 @@ export function tenure({ node, alone, seconds, cause, cause_seconds = 0, first }
  * @param {Record<string, string | number>} data do names the change, unless right does
  * @returns {Child}
  */
-export const button = (right, text, about, data) => may(right) && takesChanges() &&
+export const button = (right, text, about, data) => may(right) && isCurrent() && takesChanges() &&
   el("button", { "aria-label": `${text} ${about}`, ...Object.fromEntries(Object.entries({ do: right, ...data }).map(([key, value]) => ["data-" + key, value])) }, text);
 
 /**
@@ -67,12 +67,18 @@ const addresses = /((?:[a-z+]+:\/\/)?(?:\d+\.\d+\.\d+\.\d+|\[[\da-f:.]+\]|\b[\da
 export const addressClass = (text) => (text.includes(",") ? "address list" : "address");
 
 /**
+ * @param {string} text
+ * @returns {(Element | string)[]} in which a long word, such as a URL, does not widen its column
+ */
+const breakable = (text) => text.split(/(\S{25,})/).map((part, i) => (i % 2 === 0 ? part : el("span", { class: "long" }, part)));
+
+/**
  * Returns a text in which no line breaks inside an address, and services are links.
  * @param {string | undefined} text
- * @returns {Child[]}
+ * @returns {(Element | string)[]}
  */
-export const prose = (text) => (text ?? "").split(addresses).map((part, i) => {
-  if (i % 2 === 0) return part;
+export const prose = (text) => (text ?? "").split(addresses).flatMap((part, i) => {
+  if (i % 2 === 0) return breakable(part);
   return /^(tcp|udp|tcp\+udp|sctp|fwmark6?):/.test(part) ? el("a", { class: addressClass(part), href: serviceURL(part) }, part) : el("span", { class: "address" }, part);
 });
 

@@ -1,7 +1,8 @@
 // The details of one service: its settings, and its real servers.
-import { amount, el, span } from "./draw.js";
+import { drainRights } from "./drains.js";
+import { amount, el, span, timeLeft } from "./draw.js";
 import { address, button, facts, folded, mark, prose, withFoot } from "./parts.js";
-import { mayChange } from "./view.js";
+import { agentNow, mayChange } from "./view.js";
 
 /** @import {Destination, DestinationState, OpenService, Service} from "./types.js" */
 
@@ -31,11 +32,15 @@ function settings(s) {
   ]);
 }
 
+/** A server with weight 0, or a backup, may pass its checks and still get nothing. */
+const isIdle = (/** @type {DestinationState} */ d) => (d.state === "up" || d.state === "unchecked") && d.serving === 0;
+
 /**
  * @param {DestinationState} d
  * @returns {string}
  */
 function stateText(d) {
+  if (isIdle(d)) return `${d.state}, ${d.weight === 0 ? "weight 0" : "idle"}`;
   if (d.state === "new") return "not checked yet";
   if (d.state === "down" && d.serving > 0) return "failing, ignored";
   return d.state === "drained" && d.failing ? "drained, failing" : d.state;
@@ -48,8 +53,8 @@ function stateText(d) {
 function endText(d) {
   if (d.phase === "out") return "Its connections have ended.";
   if (!d.deadline) return "";
-  const left = Date.parse(d.deadline) - Date.now();
-  return left > 0 ? `Its connections end in ${span(left)}.` : "Its connections are due to end.";
+  const left = Date.parse(d.deadline) - agentNow();
+  return left > 0 ? `Its connections end in ${timeLeft(left)}.` : "Its connections are due to end.";
 }
 
 /**
@@ -58,10 +63,12 @@ function endText(d) {
  * @returns {import("./parts.js").Child[]}
  */
 function actions(service, d) {
-  const about = { service, address: d.address, active: d.active, clients: d.persistent_clients ?? 0 };
+  const about = { service, address: d.address };
   if (d.state !== "drained") return [button("drain-server", "Drain", d.address, about)];
-  return [d.phase === "leaving" && button("drain-server", "Deadline", `for ${d.address}`, { ...about, do: "limit-drain" }), " ",
-    !d.deleted && button("drain-server", "Undrain", d.address, { ...about, do: "undrain-server" })];
+
+  const { limit, end } = drainRights(service, d.address);
+  return [limit && d.phase === "leaving" && button("drain-server", "Deadline", `for ${d.address}`, { ...about, do: "limit-drain" }), " ",
+    end && !d.deleted && button("drain-server", "Undrain", d.address, { ...about, do: "undrain-server" })];
 }
 
 /**
@@ -98,16 +105,21 @@ function serverRow(service, d, set, { received, mixed, checks = [] }) {
   const keepsClients = d.phase === "leaving" && d.persistent_clients;
   const staying = keepsClients ? `Persistent clients that may return: ${d.persistent_clients}.` + (d.deadline ? "" : " A deadline moves them.") : "";
   const number = (/** @type {string} */ text) => el("td", { class: "number wide" }, text);
+  const weight = d.serving === d.weight ? String(d.weight) : `${d.serving} of ${d.weight}`;
+  const load = `Weight ${weight}; ${amount(d.active)} active, ${amount(d.inactive)} inactive, ${amount(d.connections_per_second)} new/s`;
   const notes = [d.backup && "backup", mixed && set?.forward, set?.checks && `checks: ${set.checks.join(", ") || "none"}`, set?.upper && `at most ${set.upper} connections`, set?.comment].filter(Boolean).join("; ");
   return el("tr", { "data-key": d.address },
-    el("th", { scope: "row" }, d.name && d.name + " ", address(d.address), notes && el("div", { class: "soft" }, prose(notes))),
-    el("td", {}, mark(looks[d.state] ?? "soft", stateText(d)), d.reason && el("span", { class: "soft" }, prose(`: ${d.reason}`)),
-      d.since && el("span", { class: "soft" }, ", ", el("span", { class: "nowrap" }, `for ${span(Date.now() - Date.parse(d.since))}`)), end && el("div", { class: "soft" }, end),
+    el("th", { scope: "row" }, d.name && prose(d.name + " "), address(d.address), notes && el("div", { class: "soft" }, prose(notes))),
+    el("td", {}, mark(isIdle(d) ? "soft" : looks[d.state] ?? "soft", stateText(d)),
+      d.reason && el("span", { class: "soft" }, prose(`: ${d.reason}`)),
+      d.since && el("span", { class: "soft" }, ", ", el("span", { class: "nowrap" }, `for ${span(agentNow() - Date.parse(d.since))}`)), end && el("div", { class: "soft" }, end),
       staying && el("div", { class: "soft" }, staying)),
     el("td", { class: "check" }, lastCheck(d, received, unchecked)),
-    number(d.serving === d.weight ? String(d.weight) : `${d.serving} of ${d.weight}`),
+    number(weight),
     number(amount(d.active)), number(amount(d.inactive)), number(amount(d.connections_per_second)), number(amount(d.incoming_bytes_per_second, "B/s")),
-    (totals ?? ["–", "–", "–"]).map(number), el("td", { class: "totals narrow soft" }, totals && `Connections: ${totals[0]} in total, ${totals[1]} in, ${totals[2]} out`),
+    (totals ?? ["–", "–", "–"]).map(number),
+    el("td", { class: "totals narrow soft" }, el("div", {}, load),
+      totals && `Connections: ${totals[0]} in total, ${totals[1]} in, ${totals[2]} out`),
     el("td", { class: "action" }, mayChange(service) && actions(service, d)));
 }
 

@@ -2,7 +2,7 @@
 import { clock, el, fill, span } from "./draw.js";
 import { defaultGroup, groupsOf } from "./groups.js";
 import { $, folded, mark, prose, withFoot } from "./parts.js";
-import { view } from "./view.js";
+import { agentNow, view } from "./view.js";
 
 /** @import {Period, Status} from "./types.js" */
 
@@ -59,7 +59,7 @@ function lane(periods, directors, from, now) {
 
 /** @param {Status} status */
 export function drawTimeline(status) {
-  const t = view.timeline, now = Date.now() + view.clockAhead, current = groupsOf(status).map((g) => g.name);
+  const t = view.timeline, now = agentNow(), current = groupsOf(status).map((g) => g.name);
   const all = [...(current.includes(defaultGroup) ? t?.periods ?? [] : []), ...(t?.groups ?? [])].filter((p) => p.state !== "moving")
     .sort((a, b) => Date.parse(b.start) - Date.parse(a.start));
   $("#timeline").hidden = $("nav [href='#timeline']").hidden = all.length === 0;

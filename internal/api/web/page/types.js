@@ -53,12 +53,35 @@
  *
  * @typedef {{lines: string[], more?: number}} ChangeLines
  * @typedef {{
- *   revision: number, time?: string, by?: string, message?: string, confirm?: string | number, changes?: ChangeLines
+ *   revision: number, time?: string, by?: string, message?: string, confirm?: string | number, changes?: ChangeLines, foreign?: boolean
  * }} Revision
  * @typedef {{id: string, time: string, node: string, kind: string, cause: string, one_owner?: boolean, total_ms?: number, steps?: {name: string, ms: number}[]}} ClusterEvent
  * @typedef {{state: string, node?: string, group?: string, one_owner?: boolean, start: string, end?: string, cause: string, end_cause?: string, start_estimated?: boolean, end_estimated?: boolean, estimate?: boolean, at_least?: boolean}} Period
  * @typedef {{now: string, periods: Period[], groups?: Period[], silent: {node: string}[]}} Timeline
  * @typedef {{caller: string, role: string, only?: string[], may: string[]}} Caller
+ * @typedef {{address: string, port?: number, service?: string, only?: string, name?: string, reason?: string, by?: string}} Drain
+ * @typedef {{drain: Drain, services: string[], deleted?: object}} DrainedServer
+ */
+
+/**
+ * What the dialog says about a change, and how the change is made.
+ * @typedef {object} Question
+ * @property {string} title
+ * @property {string} text
+ * @property {string | false} [obsolete] why the change no longer applies
+ * @property {string} verb
+ * @property {boolean} [message] whether it asks for a reason
+ * @property {string} [all] the label of the box for all services
+ * @property {string} [deadline] the one to suggest; undefined: it asks for none
+ * @property {(answers: Answers) => object | Promise<object>} [proposal] for the agent's plan
+ * @property {ChangeLines} [undone] stands in for the difference if the plan has none
+ * @property {(send: Send, answers: Answers) => Promise<string>} run returns a sentence about the result
+ */
+
+/**
+ * @typedef {{message: string, all: boolean, deadline: string}} Answers
+ * @typedef {(method: string, path: string, options?: import("./agent.js").Options) => Promise<any>} Send
+ * @typedef {(data: Record<string, string>, status: Status) => Question} Change data: of its button, and an id for the question
  */
 
 export {};

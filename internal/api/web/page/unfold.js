@@ -27,6 +27,14 @@ export function unfoldFaulty(worst) {
   }
 }
 
+/**
+ * Keeps an open service open when it is well again, because a question follows the state of its servers.
+ * @param {string} key
+ */
+export function keepOpen(key) {
+  view.open.set(key, { ...view.open.get(key) }); // a copy is the user's
+}
+
 const listed = () => (view.selected ?? view.worst)?.services.map((s) => s.service) ?? [];
 const allAreOpen = () => listed().slice(0, mostAtOnce).every((key) => view.open.has(key));
 

@@ -1,7 +1,7 @@
 // What the page knows. load.js and the user's actions write it, and the sections draw it.
 import { covers } from "./scope.js";
 
-/** @import {Caller, ClusterEvent, OpenService, Report, Revision, Status, Timeline} from "./types.js" */
+/** @import {Caller, ClusterEvent, DrainedServer, OpenService, Report, Revision, Status, Timeline} from "./types.js" */
 
 export const trendMemory = 5 * 60 * 1000; // milliseconds, like all times here
 const servicesLife = 7000; // a report comes every 2 s, even without services
@@ -25,6 +25,8 @@ export const view = {
   selected: null,
   /** @type {Map<string, OpenService>} */
   open: new Map(),
+  /** @type {DrainedServer[] | null} only while a limited caller sees a drained server */
+  drains: null,
   linked: "", // the service in the URL
   /** @type {Map<string, [number, number][]>} time and new connections per second, by service */
   trends: new Map(),
@@ -51,6 +53,9 @@ export const takesChanges = () => Boolean(view.status?.leader) && (!view.status?
  */
 export const may = (action) => view.caller.may.includes(action);
 
+/** @returns {boolean} whether the caller may change only some services */
+export const isLimited = () => Boolean(view.caller.only?.length);
+
 /**
  * @param {string} service its key
  * @returns {boolean} whether it is within the caller's scope
@@ -59,6 +64,12 @@ export const mayChange = (service) => !view.caller.only?.length || view.caller.o
 
 /** @returns {boolean} */
 export const agentIsLate = () => Date.now() - view.heard >= servicesLife;
+
+/** @returns {boolean} whether the page knows the present state, without which it offers no change */
+export const isCurrent = () => !view.lost && !agentIsLate();
+
+/** @returns {number} the time by the agent's clock, with which all times in its answers must be compared */
+export const agentNow = () => Date.now() + view.clockAhead;
 
 /** @returns {boolean} */
 export const servicesAreFresh = () => !view.lost && !view.problem && Date.now() - view.reported < servicesLife;
