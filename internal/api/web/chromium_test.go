@@ -154,11 +154,12 @@ func (b *chromium) call(ctx context.Context, session, method string, params any)
 	}
 }
 
-// tab is a page in the browser, with cookies of its own.
+// tab is a page in the browser.
 type tab struct {
 	t       *testing.T
 	browser *chromium
 	session string
+	profile string // tabs with the same one share their cookies, locks and connections
 
 	mu        sync.Mutex
 	requests  []string // URLs
@@ -169,15 +170,27 @@ type tab struct {
 // violations is a script that lists what the page's policy has refused.
 const violations = `window.refused = []; addEventListener("securitypolicyviolation", (v) => refused.push(v.effectiveDirective + " " + v.blockedURI));`
 
+// open returns a tab with a profile of its own.
 func (b *chromium) open(t *testing.T, url string) *tab {
 	t.Helper()
-	p := &tab{t: t, browser: b}
-	var window struct {
+	first := &tab{t: t, browser: b}
+	var profile struct {
 		ID string `json:"browserContextId"`
 	}
-	p.browserCall("Target.createBrowserContext", nil, &window)
+	first.browserCall("Target.createBrowserContext", nil, &profile)
+	t.Cleanup(func() { _, _ = b.call(context.Background(), "", "Target.disposeBrowserContext", profile) })
+	first.profile = profile.ID
+	return beside(first, url)
+}
+
+// beside opens another tab in the profile of other. It has its own window, and so is visible too.
+func beside(other *tab, url string) *tab {
+	t, b := other.t, other.browser
+	t.Helper()
+	p := &tab{t: t, browser: b, profile: other.profile}
 	var target struct{ TargetID string }
-	p.browserCall("Target.createTarget", map[string]any{"url": "about:blank", "browserContextId": window.ID, "width": 1200, "height": 900}, &target)
+	window := map[string]any{"url": "about:blank", "browserContextId": p.profile, "newWindow": true, "width": 1200, "height": 900}
+	p.browserCall("Target.createTarget", window, &target)
 	var attached struct{ SessionID string }
 	p.browserCall("Target.attachToTarget", map[string]any{"targetId": target.TargetID, "flatten": true}, &attached)
 	p.session = attached.SessionID
@@ -197,7 +210,6 @@ func (b *chromium) open(t *testing.T, url string) *tab {
 			defer p.mu.Unlock()
 			t.Logf("the browser logged %q", p.errors)
 		}
-		_, _ = b.call(context.Background(), "", "Target.disposeBrowserContext", window)
 	})
 	return p
 }
@@ -297,6 +309,14 @@ func (p *tab) shows(selector, text string) {
 func (p *tab) click(name string) {
 	p.t.Helper()
 	p.await(fmt.Sprintf("(() => { const b = [...document.querySelectorAll('button, a')].find((b) => b.checkVisibility() && !b.disabled && (b.ariaLabel || b.innerText) === %q); b?.click(); return Boolean(b); })()", name), "true")
+}
+
+// escape presses that key.
+func (p *tab) escape() {
+	p.t.Helper()
+	for _, kind := range []string{"keyDown", "keyUp"} {
+		p.call("Input.dispatchKeyEvent", map[string]any{"type": kind, "key": "Escape", "code": "Escape", "windowsVirtualKeyCode": 27}, nil)
+	}
 }
 
 // resize sets the size of the window.

@@ -12,7 +12,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -40,6 +39,9 @@ type cluster struct {
 	asked    []string
 	timeline string // the response from /v1/timeline; empty: derived from the events
 	caller   string // the response from /v1/whoami; empty: an admin
+
+	// intercept gets each request of the page first. If it returns neither an answer nor an error, the agent answers.
+	intercept func(*http.Request) (*http.Response, error)
 
 	// unserved says what the clients of some groups get, and why. Those of the others are served.
 	unserved map[string]verdict
@@ -219,7 +221,7 @@ func (c *cluster) Services(_ context.Context, q api.ServicesQuery) (api.Services
 	defer c.mu.Unlock()
 	report := api.ServicesReport{Node: "d1", Revision: c.status.Revision, Time: time.Now()}
 	for i, s := range c.services {
-		if q.Service != "" && q.Service != s.Service.String() || !strings.Contains(s.Service.String()+s.Name, q.Match) {
+		if q.Service != "" && q.Service != s.Service.String() || !q.Matches(entryOf(s)) {
 			continue
 		}
 		for _, d := range s.Destinations {
@@ -250,6 +252,15 @@ func (c *cluster) Services(_ context.Context, q api.ServicesQuery) (api.Services
 	}
 	report.Services = report.Services[:min(len(report.Services), cmp.Or(q.Limit, api.DefaultServices))]
 	return report, nil
+}
+
+// entryOf returns s as a table has it.
+func entryOf(s api.ServiceState) *ipvs.Service {
+	entry := &ipvs.Service{Key: s.Service, Name: s.Name}
+	for _, d := range s.Destinations {
+		entry.Destinations = append(entry.Destinations, ipvs.Destination{Addr: d.Address, Name: d.Name})
+	}
+	return entry
 }
 
 func (c *cluster) Table(context.Context, bool) (api.TableView, error) {
@@ -293,7 +304,14 @@ func (c *cluster) Drains(context.Context) (list []api.DrainedServer, _ error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, d := range c.drains {
-		list = append(list, api.DrainedServer{Drain: d})
+		one := api.DrainedServer{Drain: d}
+		for _, s := range c.services {
+			covered := func(server api.DestinationState) bool { return d.Target().Covers(s.Service, server.Address) }
+			if slices.ContainsFunc(s.Destinations, covered) {
+				one.Services = append(one.Services, s.Service)
+			}
+		}
+		list = append(list, one)
 	}
 	return list, nil
 }
@@ -381,12 +399,26 @@ type passport struct {
 }
 
 func (p passport) RoundTrip(r *http.Request) (*http.Response, error) {
+	p.mu.Lock()
+	intercept := p.intercept
+	p.mu.Unlock()
+	if intercept != nil {
+		if answer, err := intercept(r); answer != nil || err != nil {
+			return answer, err
+		}
+	}
+
 	body := map[string]string{"/v1/whoami": p.caller, "/v1/timeline": p.timeline}[r.URL.Path]
 	if body == "" {
 		return p.agent.RoundTrip(r)
 	}
+	return answerWith(http.StatusOK, body), nil
+}
+
+func answerWith(status int, json string) *http.Response {
 	answer := httptest.NewRecorder()
 	answer.Header().Set("Content-Type", "application/json")
-	_, _ = io.WriteString(answer, body)
-	return answer.Result(), nil
+	answer.WriteHeader(status)
+	_, _ = io.WriteString(answer, json)
+	return answer.Result()
 }

@@ -20,6 +20,11 @@ func TestPage(t *testing.T) {
 	browser := startChromium(t)
 	t.Run("cluster", func(t *testing.T) { testCluster(t, browser) })
 	t.Run("changes", func(t *testing.T) { testChanges(t, browser) })
+	t.Run("tabs", func(t *testing.T) { testTabs(t, browser) })
+	t.Run("running change", func(t *testing.T) { testRunningChange(t, browser) })
+	t.Run("outdated question", func(t *testing.T) { testOutdatedQuestion(t, browser) })
+	t.Run("limited operator", func(t *testing.T) { testLimitedOperator(t, browser) })
+	t.Run("real IPVS", func(t *testing.T) { testRealIPVS(t, browser) })
 	t.Run("groups", func(t *testing.T) { testGroups(t, browser) })
 	t.Run("owners", func(t *testing.T) { testOwners(t, browser) })
 	t.Run("group states", func(t *testing.T) { testGroupStates(t, browser) })
@@ -142,6 +147,9 @@ func testCluster(t *testing.T, browser *chromium) {
 
 func changed(lines ...string) *api.ChangeLines { return &api.ChangeLines{Lines: lines} }
 
+// wrongClock is a script that puts the browser three days ahead of the agent.
+const wrongClock = `{ const real = Date.now; Date.now = () => real() + 72 * 3600e3; window.wrongClock = true; }`
+
 func testChanges(t *testing.T, browser *chromium) {
 	c := newCluster(7)
 	c.history = []api.Revision{
@@ -149,7 +157,12 @@ func testChanges(t *testing.T, browser *chromium) {
 		{Revision: 128, Time: time.Now(), By: "ben", Changes: changed("web web1: weight 1 -> 5"), Confirm: 24 * 3600},
 	}
 	p := browser.open(t, c.link(t))
+	p.shows("#connection", "live")
+	p.call("Page.addScriptToEvaluateOnNewDocument", map[string]any{"source": wrongClock}, nil)
+	p.call("Page.reload", nil, nil)
+	p.await("window.wrongClock", "true")
 	p.click("web")
+	p.shows("#services .more", "up, for 2 days")
 	p.click("Drain 10.1.0.22:443")
 	p.shows("dialog[open]", "Its open connections (280) continue")
 	p.shows("dialog[open]", "Warning: the last is 10.1.0.22:443 in tcp://10.9.0.1:443")
@@ -160,12 +173,13 @@ func testChanges(t *testing.T, browser *chromium) {
 	p.click("Deadline for 10.1.0.22:443")
 	p.eval("document.querySelector('#q-deadline select').value = '1h'")
 	p.click("Set deadline")
-	p.shows("#result", "Its remaining connections end in")
-	p.shows("#services", "Its connections end in")
+	p.shows("#result", "Its remaining connections end in 1 h.")
+	p.shows("#services", "Its connections end in 1 h.")
 	p.picture("deadline")
 	p.click("Undrain 10.1.0.22:443")
 	p.click("Undrain")
 	p.shows("#result", "not drained any more")
+	p.await("document.activeElement.ariaLabel", "Drain 10.1.0.22:443")
 
 	p.click("Move to d2 (group default)")
 	p.shows("dialog[open]", "d2 takes over from d1 now. Open connections to services continue")
@@ -179,7 +193,7 @@ func testChanges(t *testing.T, browser *chromium) {
 	p.shows("#result", "d2 took over the VIPs")
 	p.shows("#headline", "d2 serves")
 
-	p.shows("#history", "taken back in 23 h")
+	p.shows("#history", "taken back in 24 h")
 	p.click("Confirm revision 128")
 	p.click("Confirm")
 	p.shows("#result", "Revision 128 is confirmed")
@@ -268,7 +282,9 @@ func testManyServices(t *testing.T, browser *chromium) {
 	p.await("document.querySelector('#count').value.replace(/[^0-9a-z ]/g, '')", "200 of 20000 services 1 faulty")
 	p.eval("document.forms.filter.match.value = '10.9.79.250'; document.forms.filter.dispatchEvent(new Event('input'))")
 	p.await("document.querySelectorAll('#services [data-open]').length", "1")
-	p.await("document.querySelector('#totals').innerText.replace(/[^0-9/]+/g, '').endsWith('19999/20000')", "true") // whatever the filter selects
+	p.await("document.querySelector('#totals').innerText.replace(/[^0-9/]+/g, '').endsWith('20000/20000')", "true") // its other server works
+	c.set(19999, 1, api.ServerDown, "connection refused")
+	p.await("document.querySelector('#totals').innerText.replace(/[^0-9/]+/g, '').endsWith('19999/20000')", "true")
 	p.eval("location.hash = 'service=tcp://10.9.0.4:25'")
 	p.shows("#services .more", "10.1.3.21:25")
 }

@@ -2,6 +2,7 @@ package web_test
 
 import (
 	"net/netip"
+	"strings"
 	"testing"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
@@ -17,8 +18,10 @@ func testServers(t *testing.T, browser *chromium) {
 	d[0].Totals = api.ServerTotals{Known: true, Connections: 1200, IncomingBytes: 3_400_000}
 	d[0].LastCheck = api.LastCheck{Check: "tcp", Passed: true, AgeMS: 7_200_000, TookMS: 20.2, AtMost: true}
 	d[1].LastCheck = api.LastCheck{Check: "page", Reason: "<b>status 503", AgeMS: 3_600_000, TookMS: 1.52}
+	d[2].Weight, d[2].Serving = 0, 0
 	d[3].State = api.ServerUnchecked
 	drained := api.DestinationState{Address: netip.MustParseAddrPort("10.1.2.25:53"), State: api.ServerDrained}
+	drained.Reason = "https://tickets.example.org/" + strings.Repeat("x", 170)
 	c.services[2].Destinations = append(d, drained)
 	c.tableServers = map[ipvs.ServiceKey][]ipvs.Destination{c.services[2].Service: {{Addr: drained.Address, Forward: ipvs.Masq}}}
 	link := c.link(t)
@@ -29,7 +32,11 @@ func testServers(t *testing.T, browser *chromium) {
 		"tcp passed within 21\u00a0ms, 2 h ago|page failed in 1.5\u00a0ms, 1 h ago: <b>status 503|unknown|none|none")
 	p.shows("[data-key='10.1.2.21:53']", "1.2 k\t3.4 MB\t0 B")
 	p.shows("[data-key='10.1.2.22:53']", "–\t–\t–")
+	p.await("[...document.querySelectorAll('#services [data-do]')].map((b) => b.getBoundingClientRect().right < innerWidth).join()",
+		"true,true,true,true,true")
 	p.resize(390, 800)
+	p.shows("[data-key='10.1.2.23:53'] .mark.soft", "up, weight 0")
+	p.shows("[data-key='10.1.2.23:53']", "Weight 0; 700 active")
 	p.shows("#services .more", "up, for 2 days")
 	p.shows("#services .more", "1.2 k in total, 3.4 MB in, 0 B out")
 	p.await("document.documentElement.scrollWidth", "390")

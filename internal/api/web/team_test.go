@@ -98,16 +98,22 @@ func (m *team) run(cfg configs.Config) (stop func()) {
 // apply writes a table of two services. The only server of shop has that weight.
 func (m *team) apply(weight int, message string) uint64 {
 	m.t.Helper()
+	return m.applyWith(markup, weight, message)
+}
+
+// applyWith also sets the comment of the other service.
+func (m *team) applyWith(comment string, weight int, message string) uint64 {
+	m.t.Helper()
 	var d ipvs.Document
 	text := fmt.Sprintf(`{"vips": [], "services": [
-		{"service": "tcp://10.9.0.100:80", "name": %[1]q, "comment": %[1]q, "scheduler": "wrr", "checks": ["tcp"],
+		{"service": "tcp://10.9.0.100:80", "name": %[1]q, "comment": %[4]q, "scheduler": "wrr", "checks": ["tcp"],
 		 "destinations": [{"address": %[2]q, "name": %[1]q, "comment": %[1]q, "forward": "masq", "weight": 1}]},
 		{"service": "tcp://[2001:db8::1]:443", "name": "shop", "destinations": [{"address": "[2001:db8:1::21]:443", "forward": "droute", "weight": %[3]d}]}]}`,
-		markup, m.server, weight)
+		markup, m.server, weight, comment)
 	if err := json.Unmarshal([]byte(text), &d); err != nil {
 		m.t.Fatal(err)
 	}
-	result, err := m.admin.Write(m.t.Context(), api.Write{ID: fmt.Sprint("weight-", weight), Replace: &d, Message: message, Force: true})
+	result, err := m.admin.Write(m.t.Context(), api.Write{ID: api.NewID(), Replace: &d, Message: message, Force: true})
 	if err != nil {
 		m.t.Fatal(err)
 	}
@@ -173,6 +179,14 @@ func TestTeam(t *testing.T) {
 	p.shows("#history b", markup)
 	p.shows("#timeline tbody", "so far")
 
+	// The note's remedy names the drain that the page has made.
+	p.click("Drain " + m.server)
+	p.click("Drain")
+	p.shows("#faults", "ipvs-ha server undrain "+m.server+" --service tcp://10.9.0.100:80")
+	p.click("Undrain " + m.server)
+	p.click("Undrain")
+	p.shows("#result", "not drained any more")
+
 	// Undo shows the difference first, and is refused if the table has changed since.
 	second := m.apply(0, "second")
 	p.shows("#serving.failing", "No server takes new connections in service shop")
@@ -181,8 +195,8 @@ func TestTeam(t *testing.T) {
 	p.shows("#q-difference", "weight 0 -> 1")
 	third := m.apply(7, "third")
 	p.shows("#history tbody tr", "weight 0 -> 7")
-	p.click("Undo")
-	p.shows("#q-error", "The table has changed")
+	p.shows("#q-state", "outdated: the table has changed")
+	p.await("document.querySelector('#q-do').disabled", "true")
 	if got := m.weight(); got != 7 {
 		t.Errorf("an outdated undo set the weight to %d", got)
 	}
@@ -229,6 +243,10 @@ func TestTeam(t *testing.T) {
 	p.click(markup)
 	p.await("document.querySelectorAll('#services .more table').length", "2")
 	p.await(buttons, "tcp://[2001:db8::1]:443,rollback")
+	p.await(texts("#history tr:first-child [data-do]"), "Undo")
+	foreign := m.applyWith("another team's", 1, "not the shop")
+	p.shows("#history tbody tr", fmt.Sprint(foreign, " now"))
+	p.await(texts("#history tr:first-child [data-do]"), "")
 	// On a busy machine, the page goes on asking between the click and its reload.
 	p.await("import('./load.js').then((m) => { window.load = m }) && Boolean(window.load)", "true")
 	p.eval("document.querySelector('#sign-out').addEventListener('click', load.loadOpen)")
@@ -247,6 +265,7 @@ func TestTeam(t *testing.T) {
 		stop()
 	}
 	p.shows("#serving.unknown", "State unknown")
+	p.shows("#reason", "does not answer; check its agent")
 	m.run(m.first)
 	p.shows("#serving.unknown", "cannot check tokens")
 	if list := p.elsewhere(m.origin); len(list) > 0 {

@@ -1,6 +1,7 @@
 package web_test
 
 import (
+	"fmt"
 	"testing"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
@@ -75,6 +76,16 @@ func testFaultyServices(t *testing.T, browser *chromium) {
 	p.await(open, "dns,web")
 	p.shows("#services", "down: timeout")
 	p.await("[...document.querySelectorAll('#faults .note a')].map((a) => a.innerText).join()", "dns")
+
+	p.shows("#totals", "2/3\nservices OK") // dns has other servers
+
+	search := func(text string) {
+		p.eval(fmt.Sprintf("document.forms.filter.match.value = %q; document.forms.filter.dispatchEvent(new Event('input'))", text))
+	}
+	search("10.1.2.21")
+	p.await(texts("#services [data-open]"), "dns")
+	search("")
+	p.shows("#count", "3 services")
 
 	p.eval("document.querySelector('#services [data-open]').click()") // web stays folded
 	c.set(2, 0, api.ServerUp, "")
