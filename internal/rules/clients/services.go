@@ -169,12 +169,17 @@ func IsDead(s *ipvs.Service, effective ipvs.Effective) bool {
 	return c == dead || c == ignored
 }
 
+// HasWeight reports whether the kernels give the new connections of a service to any server.
+func HasWeight(service ipvs.ServiceKey, effective ipvs.Effective) bool {
+	inKernel := effective.Table().Service(service)
+	return inKernel != nil && slices.ContainsFunc(inKernel.Destinations, func(d ipvs.Destination) bool { return d.Weight > 0 })
+}
+
 func conditionOf(s *ipvs.Service, effective ipvs.Effective) condition {
 	if len(s.Destinations) == 0 {
 		return empty
 	}
-	inKernel, verdict := effective.Table().Service(s.Key), effective.Verdicts().Of(s.Key)
-	open := inKernel != nil && slices.ContainsFunc(inKernel.Destinations, func(d ipvs.Destination) bool { return d.Weight > 0 })
+	open, verdict := HasWeight(s.Key, effective), effective.Verdicts().Of(s.Key)
 	if open && len(verdict.Shares) == 0 {
 		return works
 	}

@@ -1,6 +1,7 @@
 package status
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"time"
@@ -24,6 +25,8 @@ type serverless struct {
 	table     ipvs.Table
 	effective ipvs.Effective
 	groups    map[string][]history.Failure
+	// failsOpen has those whose failed servers get the connections nevertheless.
+	failsOpen map[ipvs.ServiceKey]bool
 }
 
 // update visits all services, unless nothing has changed.
@@ -32,7 +35,7 @@ func (l *serverless) update(table ipvs.Table, effective ipvs.Effective) {
 		return
 	}
 
-	*l = serverless{table, effective, map[string][]history.Failure{}}
+	*l = serverless{table, effective, map[string][]history.Failure{}, map[ipvs.ServiceKey]bool{}}
 	groupsOf := clients.GroupsOf(table)
 	for s := range table.Services() {
 		f := history.Failure{Service: spans.Service{Key: s.Key, Name: s.Name}}
@@ -40,8 +43,9 @@ func (l *serverless) update(table ipvs.Table, effective ipvs.Effective) {
 		case clients.IsClosed(s, effective):
 			f.Cause = "no server takes new connections"
 			f.Untried = true
-		case isDead(s, effective):
+		case clients.IsDead(s, effective):
 			f.Cause = "no healthy server"
+			l.failsOpen[s.Key] = clients.HasWeight(s.Key, effective)
 		default:
 			continue
 		}
@@ -51,29 +55,43 @@ func (l *serverless) update(table ipvs.Table, effective ipvs.Effective) {
 	}
 }
 
-// isDead reports whether the health checks leave a service no server, or only those that fail.
-func isDead(s *ipvs.Service, effective ipvs.Effective) bool {
-	verdict := effective.Verdicts().Of(s.Key)
-	if verdict.Healthy() {
-		return false
-	}
-
-	inKernel := effective.Table().Service(s.Key)
-	open := inKernel != nil && slices.ContainsFunc(inKernel.Destinations, func(d ipvs.Destination) bool { return d.Weight > 0 })
-	standing := s.Standing(verdict, effective.Drains())
-	return !open || standing.Ignored && standing.Healthy == 0
-}
-
 // serviceFindings is what an owner remembers of a group's services from one look to the next.
 type serviceFindings struct {
 	table ipvs.Table
 	down  map[history.Failure]history.Evidence
 	// untried has the services with history.Failure.Untried.
 	untried map[ipvs.ServiceKey]bool
+	// presumed has the services that fail open.
+	presumed map[ipvs.ServiceKey]presumption
 	// explained has the last look at which a known cause has kept the clients from a service. The zero key stands for the
 	// ports of programs. allExplained is that for the whole group.
 	explained    map[ipvs.ServiceKey]time.Time
 	allExplained time.Time
+}
+
+// A presumption is an outage that rests on health checks alone. They may be wrong, or cut off from servers that work.
+type presumption struct {
+	// refuted is the first reply to a client after since.
+	since, refuted time.Time
+	// until is zero as long as the outage stands.
+	until time.Time
+}
+
+// next ends the outage once a reply speaks against it. After a real one, the checks soon pass again, and date its end.
+func (p presumption) next(latest handshakes.Latest, now time.Time) presumption {
+	p.since = cmp.Or(p.since, now)
+	if p.refuted.IsZero() && latest.Replied.After(p.since) {
+		p.refuted = latest.Replied
+	}
+
+	switch {
+	case p.refuted.IsZero(), !p.until.IsZero():
+	case p.since.Sub(latest.Failed) > recent:
+		p.until = p.since
+	case now.Sub(p.refuted) > recent:
+		p.until = p.refuted
+	}
+	return p
 }
 
 // findDown sets Proof.Down.
@@ -114,7 +132,18 @@ func (g *groupProof) addDown(f history.Failure, known history.Evidence) {
 // addServerless adds the services whose servers have all failed their checks, or were taken out.
 func (g *groupProof) addServerless() {
 	last, untried := &g.last.services, map[ipvs.ServiceKey]bool{}
+	presumed := map[ipvs.ServiceKey]presumption{}
 	for _, f := range g.serverless.groups[g.name] {
+		if g.serverless.failsOpen[f.Key] {
+			presumed[f.Key] = last.presumed[f.Key].next(g.clients.Services[f.Key], g.now)
+		}
+		if until := presumed[f.Key].until; !until.IsZero() {
+			if last.presumed[f.Key].until.IsZero() {
+				g.Down[f] = history.Evidence{Until: until}
+			}
+			continue
+		}
+
 		known := history.Evidence{Since: g.now, Doubt: spans.Doubt{Exact: true}}
 		f.Untried = f.Untried && (last.untried[f.Key] || last.table.Service(f.Key) == nil)
 		if g.WhyDown != nil && len(g.Down) < maxDown {
@@ -129,6 +158,7 @@ func (g *groupProof) addServerless() {
 		}
 	}
 	last.untried = untried
+	last.presumed = presumed
 }
 
 // addUnanswered adds the services of a cause that rests on the connections of real servers.

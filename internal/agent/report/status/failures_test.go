@@ -69,6 +69,27 @@ func TestServiceWithoutServersFailsAlone(t *testing.T) {
 	}
 }
 
+func TestRepliesOverruleChecksThatFailOpen(t *testing.T) {
+	began := time.Now()
+	at := func(seconds int) time.Time { return began.Add(time.Duration(seconds) * time.Second) }
+	for name, c := range map[string]struct {
+		latest handshakes.Latest
+		// until is the end of the outage after 8 s and after 20 s.
+		until [2]time.Time
+	}{
+		"no client":                      {handshakes.Latest{Replied: at(-1)}, [2]time.Time{}},
+		"only the checks fail":           {handshakes.Latest{Replied: at(5), Failed: at(-60)}, [2]time.Time{began, began}},
+		"the checks fail after a repair": {handshakes.Latest{Replied: at(5), Failed: at(2)}, [2]time.Time{{}, at(5)}},
+	} {
+		p := presumption{}.next(handshakes.Latest{}, began)
+		for i, seconds := range []int{8, 20} {
+			if p = p.next(c.latest, at(seconds)); !p.until.Equal(c.until[i]) {
+				t.Errorf("%s: after %d s, the outage ends at %v, want %v", name, seconds, p.until, c.until[i])
+			}
+		}
+	}
+}
+
 func TestPortFailsAlone(t *testing.T) {
 	p, node := proving(t, bereft{}, beside(workingServers))
 	m, began := &fakeMeasurer{}, time.Now()

@@ -43,8 +43,8 @@ type port struct {
 	// drained means that an operator had taken out all its servers at the last rule.Showing.
 	drained bool
 
-	// used is its last client, and answered that of the last sampled connection with a reply.
-	used, answered time.Time
+	// used is its last client, answered the last sampled connection with a reply, and failed the last one that has failed.
+	used, answered, failed time.Time
 	// missed is the first connection without an answer since the last handshake. It is void if it is older than that.
 	missed time.Time
 	// predates means that the verdict is older than the known cause of its group's outage, and so has another.
@@ -77,6 +77,9 @@ func (p *port) note(s tap.Sample) {
 
 	if s.Outcome == rule.Replied && s.At.After(p.answered) {
 		p.answered = s.At
+	}
+	if s.Outcome >= rule.Lost && p.Suspects(s.Sample) && s.At.After(p.failed) {
+		p.failed = s.At
 	}
 	if s.Outcome == rule.Lost && s.Standing != rule.Stranger {
 		// Readers share the list.

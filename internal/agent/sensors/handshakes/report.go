@@ -68,9 +68,14 @@ type Group struct {
 	Missed time.Time
 	// These are the starts of the last connections that have got a reply, from a service and from a program on this host.
 	ServiceReplied, ProgramReplied time.Time
+	// Services has the same for each service, and its last failure.
+	Services map[ipvs.ServiceKey]Latest
 	// HasProgram means that a program on the directors has had clients.
 	HasProgram bool
 }
+
+// Latest has the starts of the last sampled connections of a service.
+type Latest struct{ Replied, Failed time.Time }
 
 // worstFirst orders the states.
 var worstFirst = []rule.State{rule.NoAnswer, rule.BreaksOff, rule.Partly, rule.NoReplies, rule.Deleted, rule.InDoubt, rule.Served, rule.Idle}
@@ -137,6 +142,14 @@ func (g Group) with(one Port, p *port, balanced bool) Group {
 	} else {
 		later(&g.ProgramReplied, p.answered)
 	}
+
+	if g.Services == nil {
+		g.Services = map[ipvs.ServiceKey]Latest{}
+	}
+	latest := g.Services[one.Service]
+	later(&latest.Replied, p.answered)
+	later(&latest.Failed, p.failed)
+	g.Services[one.Service] = latest
 
 	if !one.Ending.At.IsZero() && !one.State.IsOutage() {
 		g.Ended = append(g.Ended, one)
