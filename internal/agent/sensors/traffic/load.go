@@ -31,10 +31,9 @@ func (l *load) refuse(faults []fault.Fault) {
 
 // list adds to report the services of t that query selects.
 func (l load) list(t ipvs.Table, query api.ServicesQuery, report *api.ServicesReport) {
-	match := strings.ToLower(query.Match)
 	var list []*api.ServiceState // pointers, because sorting moves them often
 	for s := range t.Services() {
-		if match != "" && !strings.Contains(s.Key.String(), match) && !strings.Contains(strings.ToLower(s.Name), match) {
+		if !query.Matches(s) {
 			continue
 		}
 		one := l.state(s)

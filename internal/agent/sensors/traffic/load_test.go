@@ -104,6 +104,8 @@ func TestListServices(t *testing.T) {
 		{api.ServicesQuery{Trouble: true}, "2 4", 4, 2},
 		{api.ServicesQuery{Match: "wEB"}, "1", 1, 0},
 		{api.ServicesQuery{Match: "TCP://10.9.0.4", Trouble: true}, "4", 1, 1},
+		{api.ServicesQuery{Match: services[3].Destinations[2].Addr.String(), MatchServers: true}, "4", 1, 1},
+		{api.ServicesQuery{Match: services[3].Destinations[2].Addr.String()}, "", 0, 0},
 		{api.ServicesQuery{Match: "x"}, "", 0, 0},
 	} {
 		var report api.ServicesReport
