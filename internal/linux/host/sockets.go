@@ -30,6 +30,17 @@ type Socket struct {
 	id     [48]byte
 }
 
+// Reaches reports whether an unconnected socket gets the packets to a local address.
+func (s Socket) Reaches(a netip.Addr) bool {
+	bound := s.Local.Addr()
+	return bound == a || bound.IsUnspecified() && (bound.Is4() == a.Is4() || s.DualStack)
+}
+
+// ListensAt reports whether a socket from Listening takes the TCP connections to a local address.
+func (s Socket) ListensAt(at netip.AddrPort) bool {
+	return s.Protocol == unix.IPPROTO_TCP && s.Local.Port() == at.Port() && s.Reaches(at.Addr())
+}
+
 // Request returns a message with a struct inet_diag_req_v2 for s.
 func (s Socket) Request(kind netlink.HeaderType, flags netlink.HeaderFlags) netlink.Message {
 	data := binary.NativeEndian.AppendUint32([]byte{s.family, s.Protocol, 0, 0}, s.states)

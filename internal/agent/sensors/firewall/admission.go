@@ -24,7 +24,7 @@ type Admission struct {
 // for a reading of the rules. Rules that cannot be read, such as those of iptables-legacy, may name any address.
 func (w *Watcher) Admission(port netip.AddrPort, failing []netip.Addr) Admission {
 	h, err := w.read()
-	if lacksNftables := errors.Is(err, unix.EPROTONOSUPPORT) || errors.Is(err, unix.EINVAL); lacksNftables {
+	if lacksNftables(err) {
 		h = &filter{rules: &ruleset.Ruleset{}}
 	} else if err != nil {
 		return Admission{Named: failing}
@@ -60,4 +60,8 @@ func (w *Watcher) Admission(port netip.AddrPort, failing []netip.Addr) Admission
 		named = append(named, w.reader.Singled(h.rules, p, addresses)...)
 	}
 	return Admission{Named: slices.DeleteFunc(slices.Clone(failing), func(a netip.Addr) bool { return !slices.Contains(named, a) })}
+}
+
+func lacksNftables(err error) bool {
+	return errors.Is(err, unix.EPROTONOSUPPORT) || errors.Is(err, unix.EINVAL)
 }

@@ -164,7 +164,7 @@ func (h *filter) missed(s *ipvs.Service, links []ruleset.Link, listening func() 
 	}
 	protocol, port := s.Key.Protocols()[0], s.Key.PortRanges()[0].First
 	answers := func(o host.Socket) bool {
-		return o.Protocol == uint8(protocol) && o.Local.Port() == port && reaches(s.Key.Addr, o)
+		return o.Protocol == uint8(protocol) && o.Local.Port() == port && o.Reaches(s.Key.Addr)
 	}
 	for _, d := range s.Destinations {
 		if _, local := h.route(d.Addr.Addr()); !local || d.Forward == ipvs.Masq || d.Weight == 0 || port == 0 {

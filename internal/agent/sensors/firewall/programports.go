@@ -30,17 +30,9 @@ type programs struct {
 	served []netip.AddrPort
 }
 
-// reaches reports whether s gets the packets to a local address.
-func reaches(a netip.Addr, s host.Socket) bool {
-	bound := s.Local.Addr()
-	return bound == a || bound.IsUnspecified() && (bound.Is4() == a.Is4() || s.DualStack)
-}
-
 // listens reports whether any program takes the TCP connections to a local address.
 func (p programs) listens(at netip.AddrPort) bool {
-	return slices.ContainsFunc(p.sockets, func(s host.Socket) bool {
-		return s.Protocol == unix.IPPROTO_TCP && s.Local.Port() == at.Port() && reaches(at.Addr(), s)
-	})
+	return slices.ContainsFunc(p.sockets, func(s host.Socket) bool { return s.ListensAt(at) })
 }
 
 // ports returns the ports of a VIP on which the tracked programs listen, and others that may be meant for its clients.
@@ -50,7 +42,7 @@ func (p programs) ports(vip netip.Addr, group string, n *network) (tracked, poss
 		return ipvs.ServiceAt(either(udp, ipvs.UDP, ipvs.TCP), netip.AddrPortFrom(vip, at.Port()))
 	}
 	for _, l := range p.listeners {
-		if counts(l.Groups) && reaches(vip, host.Socket{Local: l.Address}) {
+		if counts(l.Groups) && (host.Socket{Local: l.Address}).Reaches(vip) {
 			tracked = append(tracked, key(l.UDP, l.Address))
 		}
 	}
@@ -66,7 +58,7 @@ func (p programs) ports(vip netip.Addr, group string, n *network) (tracked, poss
 			_, local := n.route(o.Address.Addr())
 			for _, s := range p.sockets {
 				asked := local && s.Protocol == unix.IPPROTO_TCP && s.Local.Port() == o.Address.Port()
-				if asked && reaches(vip, s) {
+				if asked && s.Reaches(vip) {
 					tracked = append(tracked, key(false, s.Local))
 				}
 				checked[s.Cgroup] = checked[s.Cgroup] || asked
@@ -76,7 +68,7 @@ func (p programs) ports(vip netip.Addr, group string, n *network) (tracked, poss
 	hosts := []uint16{sshPort, uint16(p.cfg.Cluster.Port), uint16(p.cfg.Cluster.GossipPort), p.cfg.API.Listen.Port(), p.cfg.API.Metrics.Port()}
 	for _, s := range p.sockets {
 		related := (unknown || checked[s.Cgroup]) && !slices.Contains(hosts, s.Local.Port())
-		if s.Local.Addr() == vip || related && reaches(vip, s) {
+		if s.Local.Addr() == vip || related && s.Reaches(vip) {
 			possible = append(possible, key(s.Protocol == unix.IPPROTO_UDP, s.Local))
 		}
 	}

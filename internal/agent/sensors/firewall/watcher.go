@@ -94,6 +94,9 @@ func (w *Watcher) read() (*filter, error) {
 	if start := time.Now(); !start.Before(w.rested) {
 		w.rules, w.err = w.reader.Read()
 		w.rested = time.Now().Add(min(5*time.Since(start), interval))
+		if lacksNftables(w.err) {
+			w.rested = time.Now().Add(maxPause) // each attempt may run modprobe
+		}
 	}
 	if w.err != nil {
 		return nil, w.err
@@ -154,7 +157,7 @@ func (w *Watcher) Run(ctx context.Context) error {
 		w.undecided.Store(next.table.Len() == 0 || next.faults.unconfirmed(last.faults))
 		last, pause = next, min(max(interval, restShare*time.Since(start)), maxPause)
 		if err != nil {
-			pause = maxPause // each attempt may run modprobe
+			pause = maxPause
 			if !failed {
 				w.cfg.Logger.Info("status cannot say whether the firewall breaks a service", "error", err)
 			}

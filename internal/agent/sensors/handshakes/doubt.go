@@ -16,6 +16,10 @@ import (
 const (
 	// examineTime limits the questions of one look. The order of a map gives the other ports their turn in the next.
 	examineTime = 200 * time.Millisecond
+	// reexamine is the time between two questions about a port.
+	reexamine = 2*interval - slack
+	// The pause between the searches for a listener that is not there doubles maxMisses times.
+	maxMisses = 6
 	// A listener with minQueued connections that nobody accepts is as good as none.
 	minQueued = 3
 	// The answers are watched for at most maxAnswerTime in any minute.
@@ -27,8 +31,8 @@ type question struct {
 	at   netip.AddrPort
 	port *port
 	rule.Showing
-	// hasListener means that a program has had the port.
-	hasListener bool
+	// serverless means that no real server can get its clients, and ofProgram that a program may have them instead.
+	serverless, ofProgram bool
 }
 
 // examine gives the ports in doubt their rule.Showing, and finds the ports on which a program keeps listening.
@@ -36,7 +40,7 @@ func (w *Watcher) examine(effective ipvs.Effective, now time.Time) {
 	questions, unsettled := w.questions(effective, now)
 	var sockets []host.Socket
 	listed := false
-	if len(unsettled) > 0 || slices.ContainsFunc(questions, func(q question) bool { return q.hasListener }) {
+	if len(unsettled) > 0 || slices.ContainsFunc(questions, func(q question) bool { return q.ofProgram }) {
 		var err error
 		sockets, err = w.cfg.Listening()
 		listed = err == nil
@@ -46,25 +50,26 @@ func (w *Watcher) examine(effective ipvs.Effective, now time.Time) {
 	for ; answered < len(questions) && time.Since(began) < examineTime; answered++ {
 		q := &questions[answered]
 		closed, named := w.cfg.Admission(q.at, q.Examined)
-		accepts := slices.ContainsFunc(sockets, func(s host.Socket) bool { return listensAt(s, q.at) && s.Queued < minQueued })
-		q.Closed = q.Closed || closed || q.hasListener && listed && !accepts
+		accepts := slices.ContainsFunc(sockets, func(s host.Socket) bool { return s.ListensAt(q.at) && s.Queued < minQueued })
+		q.Closed = closed || q.serverless && (!q.ofProgram || listed && !accepts)
 		q.Named = named
 	}
 
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.shown = map[netip.AddrPort]bool{}
 	for _, q := range questions[:answered] {
 		q.port.Show(q.Showing, now)
-		w.shown[q.at] = true
+		q.port.examined = now
 	}
 
 	// A data port of FTP has another socket for each transfer.
 	for at, p := range unsettled {
 		before := p.listener
 		p.listener = 0
-		if i := slices.IndexFunc(sockets, func(s host.Socket) bool { return listensAt(s, at) }); i >= 0 {
+		p.misses = min(p.misses+1, maxMisses)
+		if i := slices.IndexFunc(sockets, func(s host.Socket) bool { return s.ListensAt(at) }); i >= 0 {
 			p.listener = sockets[i].Inode
+			p.misses = 0
 		}
 		p.sought = now
 		if p.listener == before && before != 0 {
@@ -80,11 +85,12 @@ func (w *Watcher) questions(effective ipvs.Effective, now time.Time) (list []que
 	defer w.mu.Unlock()
 
 	unsettled = map[netip.AddrPort]*port{}
+	w.doubted = map[netip.AddrPort]bool{}
 	for at, p := range w.ports {
 		if !w.carried[p.group] {
 			continue
 		}
-		inUse := now.Sub(p.used) < linger && now.Sub(p.sought) >= interval-slack
+		inUse := now.Sub(p.used) < linger && now.Sub(p.sought) >= interval<<p.misses-slack
 		if inUse && !p.Lasting && p.service == (ipvs.ServiceKey{}) {
 			unsettled[at] = p
 		}
@@ -93,36 +99,27 @@ func (w *Watcher) questions(effective ipvs.Effective, now time.Time) (list []que
 		if !asks {
 			continue
 		}
-		services := w.balancers(at, p)
-		all := func(test func(*ipvs.Service, ipvs.Effective) bool) bool {
-			return len(services) > 0 && !slices.ContainsFunc(services, func(s *ipvs.Service) bool { return !test(s, effective) })
+		if w.doubted[at] = true; now.Sub(p.examined) < reexamine {
+			continue
 		}
-		p.drained = all(clients.IsClosed)
-		showing := rule.Showing{Examined: failing, Closed: p.drained || all(clients.IsDead)}
-		list = append(list, question{at, p, showing, p.Lasting && len(services) == 0})
+
+		// Without a service or a listener in its past, the port may be one that the firewall translates.
+		services := w.layout.servicesFor(at)
+		hasServer := slices.ContainsFunc(services, func(s *ipvs.Service) bool { return clients.HasWeight(s.Key, effective) })
+		serverless := !hasServer && (len(services) > 0 || p.Lasting)
+		ofProgram := p.service == ipvs.ServiceKey{}
+		isDead := slices.ContainsFunc(services, func(s *ipvs.Service) bool { return clients.IsDead(s, effective) })
+		p.drained = serverless && !isDead && len(services) > 0 && !(ofProgram && p.Lasting)
+		list = append(list, question{at, p, rule.Showing{Examined: failing}, serverless, ofProgram})
 	}
 	return list, unsettled
-}
-
-// balancers returns the services that may get the clients of a port, unless a program is known to have it.
-func (l *ledger) balancers(at netip.AddrPort, p *port) []*ipvs.Service {
-	if p.Lasting && p.service == (ipvs.ServiceKey{}) {
-		return nil
-	}
-	return l.layout.servicesFor(at)
-}
-
-func listensAt(s host.Socket, at netip.AddrPort) bool {
-	own := s.Local.Addr().Unmap()
-	takesAll := own.IsUnspecified() && (s.DualStack || own.Is4() == at.Addr().Is4())
-	return s.Protocol == uint8(ipvs.TCP) && s.Local.Port() == at.Port() && (takesAll || own == at.Addr())
 }
 
 // watchAnswers has the tap watch them until the next look, if a port needs that. The caller has the lock.
 func (w *Watcher) watchAnswers(now time.Time) {
 	wanted := false
 	for at, p := range w.ports {
-		wanted = wanted || w.shown[at] && p.WantsAnswers(now)
+		wanted = wanted || w.doubted[at] && p.WantsAnswers(now)
 	}
 	if err := w.tap.WatchAnswers(w.answers.allow(wanted, now)); err != nil {
 		w.cfg.Logger.Warn("status cannot see what failing clients are answered", "error", err)

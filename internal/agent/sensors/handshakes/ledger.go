@@ -37,10 +37,13 @@ type port struct {
 	verdict rule.Verdict
 	group   string
 	service ipvs.ServiceKey
-	// listener is the inode of a program's socket at the time sought.
+	// listener is the inode of a program's socket at the time sought, and misses counts the searches without any.
 	listener uint32
 	sought   time.Time
-	// drained means that an operator had taken out all its servers at the last rule.Showing.
+	misses   int
+	// examined is the time of the last rule.Showing.
+	examined time.Time
+	// drained means that an operator had taken out all its servers at that time.
 	drained bool
 
 	// used is its last client, answered the last sampled connection with a reply, and failed the last one that has failed.

@@ -31,7 +31,7 @@ func (w *Watcher) measure(now time.Time) (sampled bool) {
 	w.program()
 
 	for at, p := range w.ports {
-		if len(samples[at]) == 0 && !p.verdict.State.IsTrouble() && !w.shown[at] {
+		if len(samples[at]) == 0 && !p.verdict.State.IsTrouble() && !w.doubted[at] {
 			continue
 		}
 		o := rule.Observation{Now: now, Samples: samples[at], Watched: w.watched, Blind: w.rest.blind(now)}
@@ -79,7 +79,7 @@ func (w *Watcher) isHostsOwn(at netip.AddrPort) bool {
 // step judges one port, and has its news passed on.
 func (w *Watcher) step(at netip.AddrPort, p *port, o rule.Observation) {
 	p.Lasting = p.Lasting || names(p.service, at)
-	o.Direct = slices.ContainsFunc(w.balancers(at, p), func(s *ipvs.Service) bool {
+	o.Direct = slices.ContainsFunc(w.layout.servicesFor(at), func(s *ipvs.Service) bool {
 		return slices.ContainsFunc(s.Destinations, func(d ipvs.Destination) bool { return d.Forward != ipvs.Masq })
 	})
 	p.Step(o)

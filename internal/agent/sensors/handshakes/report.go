@@ -11,6 +11,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/sensors/handshakes/rule"
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
 	"github.com/ipvs-ha/ipvs-ha/internal/model/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/model/spans"
 	"github.com/ipvs-ha/ipvs-ha/internal/rules/clients"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
@@ -120,11 +121,7 @@ func (w *Watcher) republish() {
 }
 
 func (g Group) with(one Port, p *port, balanced bool) Group {
-	later := func(to *time.Time, t time.Time) {
-		if t.After(*to) {
-			*to = t
-		}
-	}
+	later := func(to *time.Time, t time.Time) { *to = spans.Later(*to, t) }
 
 	serves := !one.State.IsOutage() && one.State != rule.NoReplies
 	hasMissed := p.missed.After(one.completed)

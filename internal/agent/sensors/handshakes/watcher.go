@@ -94,8 +94,8 @@ type Watcher struct {
 	watched time.Duration
 	looked  time.Time
 	answers answerTime
-	// shown has the ports that have got a rule.Showing in this look.
-	shown map[netip.AddrPort]bool
+	// doubted has the ports that are in doubt at this look.
+	doubted map[netip.AddrPort]bool
 }
 
 // New returns a Watcher that knows what the data directory has.
@@ -191,7 +191,7 @@ func (w *Watcher) look(now time.Time) time.Duration {
 	switch {
 	case listens && w.rest.lasts(now):
 		return time.Nanosecond // the next look closes the socket
-	case troubled, len(w.shown) > 0, now.Sub(w.lastNews) < linger, w.rest.lasts(now), listens && !w.tap.Sleep():
+	case troubled, len(w.doubted) > 0, now.Sub(w.lastNews) < linger, w.rest.lasts(now), listens && !w.tap.Sleep():
 		return quiet.UntilBeat(interval)
 	}
 	return 0

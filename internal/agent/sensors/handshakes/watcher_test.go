@@ -160,7 +160,7 @@ const unserved = "port-unserved tcp://10.9.0.100:80"
 func failing(t *testing.T, dir, services string) *director {
 	d := newDirector(t, dir, "self", services)
 	d.pass(3, rule.Replied, web)
-	d.pass(16, rule.Lost, web)
+	d.pass(17, rule.Lost, web)
 	d.expectFaults("at first", unserved)
 	return d
 }
@@ -213,7 +213,7 @@ func TestDeletedPortIsANoteUntilItIsForgotten(t *testing.T) {
 		t.Fatal(err)
 	}
 	d = newDirector(t, dir, "self", "")
-	d.pass(16, rule.Lost, web)
+	d.pass(17, rule.Lost, web)
 	d.expectFaults("after a restart", inDoubt)
 
 	d.forgetWeb()
@@ -233,14 +233,14 @@ func TestDrainedServiceFailsWhileItRefusesClients(t *testing.T) {
 		d.pass(60, rule.Lost)
 		d.expectFaults("without clients", "")
 
-		d.pass(16, rule.Lost, web)
+		d.pass(17, rule.Lost, web)
 		d.expectFaults("with a client", unserved)
 		if p := d.Measurement().Ports[0]; !p.Drained || p.State != api.ClientsNotServed {
 			t.Errorf("the port is %+v", p)
 		}
 
 		end(d)
-		d.pass(1, rule.Lost)
+		d.pass(2, rule.Lost)
 		d.expectFaults("after "+name, "")
 	}
 }
@@ -260,7 +260,7 @@ func TestHostProvesTheFailureOfOneClient(t *testing.T) {
 		d.addresses = 1
 		d.pass(3, rule.Replied, web)
 		c.change(d)
-		d.pass(16, rule.Lost, web)
+		d.pass(17, rule.Lost, web)
 		d.expectFaults(name, c.want)
 	}
 }
@@ -317,7 +317,7 @@ func TestKnownCauseExplainsOnlyLaterFailures(t *testing.T) {
 
 	d.pass(3, rule.Replied, web)
 	explain(d, true)
-	d.pass(16, rule.Lost, web)
+	d.pass(17, rule.Lost, web)
 	explain(d, false)
 	d.expectFaults("after an earlier cause", "")
 }
@@ -326,7 +326,7 @@ func TestKnownCauseExplainsOnlyLaterFailures(t *testing.T) {
 func TestBriefCausesHideNoOtherFault(t *testing.T) {
 	d := newDirector(t, t.TempDir(), "self", "")
 	d.pass(3, rule.Replied, web)
-	for range 16 {
+	for range 17 {
 		d.explain(map[string]bool{api.DefaultGroup: true}, d.now)
 		d.explain(nil, d.now.Add(time.Second/2))
 		d.pass(1, rule.Lost, web)
@@ -350,7 +350,7 @@ func TestIdlePortCountsUntilItMissesAClient(t *testing.T) {
 	d.pass(3, rule.Replied, web, side)
 	used := d.now
 
-	d.pass(16, rule.Lost, side)
+	d.pass(17, rule.Lost, side)
 	if got := d.Of(api.DefaultGroup).Untouched; !got.Equal(used) {
 		t.Errorf("beside a dead port, the other was last used at %v, want %v", got, used)
 	}
@@ -368,7 +368,7 @@ func TestMeasuringGoesOnWhileAnotherGroupMoves(t *testing.T) {
 	d.cfg.Draws = func(_ ipvs.Table, a netip.Addr) bool { return a == web.Addr() || hasOther }
 	d.pass(3, rule.Replied, web)
 
-	for range 16 {
+	for range 17 {
 		hasOther = !hasOther
 		d.pass(1, rule.Lost, web)
 	}

@@ -67,6 +67,8 @@ type Port struct {
 type Client struct {
 	ID       ClientID `json:"id"`
 	Standing Standing `json:"standing"`
+	// asked means that it has sent data.
+	asked bool
 }
 
 // A result is a sample with what the port knows about it.
@@ -134,7 +136,7 @@ func (p *Port) add(r result) bool {
 		p.serve(r)
 	case r.Outcome == Connected && r.Asked:
 		// The port may be one that never replies, except to an odd request.
-		p.remember(Client{r.Client, max(p.standing(r.Sample), Known)})
+		p.remember(Client{r.Client, max(p.standing(r.Sample), Known), true})
 	case r.Outcome >= Lost && p.proven.State != Idle:
 		p.proven.Failed++
 		p.proven.Sampled++
@@ -162,7 +164,7 @@ func (p *Port) serve(r result) {
 		p.reply(r.At)
 	}
 
-	p.remember(Client{r.Client, standing})
+	p.remember(Client{r.Client, standing, r.Asked})
 	p.habits.learn(r, p.results)
 	p.bans = slices.DeleteFunc(p.bans, func(c ClientID) bool { return c == r.Client })
 	p.deleted = false
@@ -197,9 +199,11 @@ func (p *Port) isRegular(s Sample) bool {
 	return standing == HadReplies || standing == Known && !p.givesReplies()
 }
 
+// givesReplies leaves out the clients that only connect, such as scans and monitors.
 func (p *Port) givesReplies() bool {
-	n := count(p.clients, func(c Client) bool { return c.Standing == HadReplies })
-	return n > 0 && 3*n >= len(p.clients)
+	replied := count(p.clients, func(c Client) bool { return c.Standing == HadReplies })
+	unreplied := count(p.clients, func(c Client) bool { return c.Standing != HadReplies && c.asked })
+	return replied > 0 && 2*replied >= unreplied
 }
 
 func (p *Port) complete(at time.Time) {

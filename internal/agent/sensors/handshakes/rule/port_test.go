@@ -20,25 +20,27 @@ func TestFaultsFailTheCheck(t *testing.T) {
 		want           State
 		seconds        int
 	}{
-		"a dropped port":                   {five(replied), five(dropped), NoAnswer, 20},
-		"impatient clients":                {five(replied), five(forged), NoAnswer, 20},
-		"refusals":                         {five(replied), five(refused), NoAnswer, 20},
-		"droute":                           {together(droute, five(replied)), five(dropped), NoAnswer, 20},
-		"during a flood":                   {together(five(replied), flood), together(five(dropped), flood), NoAnswer, 20},
-		"clients that never get data":      {five(logged), five(dropped), NoAnswer, 20},
-		"the only client of a closed port": {from(1, replied), together(closed, from(1, refused)), NoAnswer, 20},
-		"a program that accepts nothing":   {from(1, replied), together(closed, from(1, polling)), BreaksOff, 25},
-		"hang-ups":                         {five(replied), five(hungUp), BreaksOff, 20},
-		"hang-ups without a greeting":      {five(greeted), five(empty), BreaksOff, 20},
-		"resets":                           {five(replied), five(reset), BreaksOff, 20},
-		"resets before the request":        {five(replied), five(cutShort), BreaksOff, 20},
-		"clients that give up":             {five(replied), five(timedOut), BreaksOff, 20},
-		"beside a monitor":                 {together(five(replied), monitor), together(five(dropped), monitor), Partly, 20},
-		"beside a TCP check":               {five(replied), together(five(reset), from(99, checked)), BreaksOff, 20},
-		"one of two servers":               {five(replied), alternate(oneOfFive, dropped), Partly, 30},
-		"one of two servers resets":        {five(replied), alternate(oneOfFive, reset), Partly, 35},
-		"quiet":                            {every(10, inTurn(1, 3, replied)), every(10, inTurn(1, 3, dropped)), NoAnswer, 60},
-		"quiet, with resets":               {every(8, inTurn(1, 3, replied)), every(8, inTurn(1, 3, reset)), BreaksOff, 60},
+		"a dropped port":                     {five(replied), five(dropped), NoAnswer, 20},
+		"impatient clients":                  {five(replied), five(forged), NoAnswer, 20},
+		"refusals":                           {five(replied), five(refused), NoAnswer, 20},
+		"droute":                             {together(droute, five(replied)), five(dropped), NoAnswer, 20},
+		"during a flood":                     {together(five(replied), flood), together(five(dropped), flood), NoAnswer, 20},
+		"clients that never get data":        {five(logged), five(dropped), NoAnswer, 20},
+		"the only client of a closed port":   {from(1, replied), together(closed, from(1, refused)), NoAnswer, 20},
+		"a program that accepts nothing":     {from(1, replied), together(closed, from(1, polling)), BreaksOff, 25},
+		"a closed port behind an ipset":      {five(replied), together(closed, banning(func(ClientID) bool { return true }), five(refused)), NoAnswer, 20},
+		"a port that scans have found first": {together(newcomers(checked), newcomers(checked), five(replied)), five(hungUp), BreaksOff, 20},
+		"hang-ups":                           {five(replied), five(hungUp), BreaksOff, 20},
+		"hang-ups without a greeting":        {five(greeted), five(empty), BreaksOff, 20},
+		"resets":                             {five(replied), five(reset), BreaksOff, 20},
+		"resets before the request":          {five(replied), five(cutShort), BreaksOff, 20},
+		"clients that give up":               {five(replied), five(timedOut), BreaksOff, 20},
+		"beside a monitor":                   {together(five(replied), monitor), together(five(dropped), monitor), Partly, 20},
+		"beside a TCP check":                 {five(replied), together(five(reset), from(99, checked)), BreaksOff, 20},
+		"one of two servers":                 {five(replied), alternate(oneOfFive, dropped), Partly, 30},
+		"one of two servers resets":          {five(replied), alternate(oneOfFive, reset), Partly, 35},
+		"quiet":                              {every(10, inTurn(1, 3, replied)), every(10, inTurn(1, 3, dropped)), NoAnswer, 60},
+		"quiet, with resets":                 {every(8, inTurn(1, 3, replied)), every(8, inTurn(1, 3, reset)), BreaksOff, 60},
 
 		"newcomers are dropped":        {newcomers(replied), newcomers(dropped), NoAnswer, 20},
 		"newcomers are refused":        {newcomers(replied), newcomers(refused), NoAnswer, 20},
@@ -161,7 +163,10 @@ func TestFailuresWithoutAProofAreCounted(t *testing.T) {
 		"the only client":            {from(1, replied), from(1, dropped), InDoubt},
 		"answered SYNs":              {newcomers(replied), newcomers(scanned), InDoubt},
 		"a new service":              {silence, newcomers(dropped), InDoubt},
-		"half of the addresses":      {inTurn(1, 6, replied), together(inTurn(1, 3, replied), inTurn(4, 3, dropped)), Served},
+		"half of the addresses":      {inTurn(1, 6, replied), together(inTurn(1, 3, replied), inTurn(4, 3, dropped)), InDoubt},
+		"a flood beside clients":     {five(replied), together(five(replied), newcomers(forged)), Served},
+		"hang-ups from the start":    {silence, five(hungUp), InDoubt},
+		"early resets, droute":       {together(droute, five(replied)), five(cutShort), InDoubt},
 		"one of two servers, droute": {together(droute, newcomers(replied)), either(0.5, newcomers(dropped), newcomers(replied)), InDoubt},
 		"long polls":                 {five(replied), five(polling), NoReplies},
 		"no greeting":                {five(greeted), five(idling), NoReplies},
@@ -284,12 +289,12 @@ func TestOutageEndsWhenTheHostOpensThePort(t *testing.T) {
 	}
 }
 
-func TestRestartBesideABanIsNoOutage(t *testing.T) {
-	w := newWorld(1)
-	w.run(5, from(1, replied), nil)
+func TestRestartBesideBansIsNoOutage(t *testing.T) {
+	w, banned := newWorld(1), together(banning(func(ClientID) bool { return true }), five(refused))
+	w.run(5, five(replied), nil)
 	for second := range 300 {
 		w.closed = second%60 > 52
-		if v, _ := w.run(1, from(1, refused), nil); failsCheck(v.State) {
+		if v, _ := w.run(1, banned, nil); failsCheck(v.State) {
 			t.Fatalf("%+v after %d s", v, second)
 		}
 	}

@@ -174,7 +174,7 @@ func (p *Port) recent(now time.Time) []result {
 func (p *Port) flickers(now time.Time) bool {
 	recent := filter(p.recent(now), func(r result) bool { return r.weight != harmless })
 	often := func(list []result) bool {
-		return toBegin.isReached(count(list, isFailed), len(list)) && bursts(list) >= minBursts
+		return toBegin.isReached(count(list, isFailed), len(list)) && bursts(list, isFailed) >= minBursts
 	}
 
 	// Only the answers tell a scan from the few newcomers that fail beside many that are served.
@@ -201,9 +201,9 @@ func (p *Port) flickers(now time.Time) bool {
 func isFailed(r result) bool { return r.weight == failed }
 
 // bursts counts the stretches of failures.
-func bursts(list []result) (n int) {
+func bursts(list []result, fails func(result) bool) (n int) {
 	for i, r := range list {
-		if isFailed(r) && (i == 0 || list[i-1].weight == served) {
+		if fails(r) && (i == 0 || list[i-1].weight == served) {
 			n++
 		}
 	}

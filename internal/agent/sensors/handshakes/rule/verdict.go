@@ -61,11 +61,11 @@ func (p *Port) Verdict(now time.Time) Verdict {
 	failures := filter(all, func(r result) bool { return r.weight >= harmless })
 	v := Verdict{State: Served, Failed: len(failures), Sampled: len(all)}
 
-	// Beside clients that are served, floods, bans and long polls are too common for a note.
+	// Beside clients that are served, floods and long polls are too common for a note. The ban of many may be a mistake.
 	noted := filter(failures, p.isUnrefuted)
-	unexplained := filter(failures, func(r result) bool { return r.weight >= unserved })
-	if toBegin.isReached(len(unexplained), len(all)) && bursts(all) >= minBursts {
-		noted = unexplained
+	isOdd := func(r result) bool { return r.weight >= unserved || r.weight == harmless && r.regular }
+	if toBegin.isReached(count(all, isOdd), len(all)) && bursts(all, isOdd) >= minBursts {
+		noted = filter(all, isOdd)
 	}
 	if len(noted) >= enough && outlasts(noted, 0) {
 		v.Since = noted[0].At

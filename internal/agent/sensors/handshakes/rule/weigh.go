@@ -134,22 +134,25 @@ func (p *Port) weigh(r result, answer Answer) weight {
 	shook := r.Outcome != Lost
 	broke := r.Outcome == Stuck || shook && answer == Reset
 	wantsData := r.Asked || p.Lasting && (p.habits.opening != request || answer == Reset)
+	mayBeReset := p.direct && r.Outcome == Waiting && p.isUnrefuted(r)
 
 	switch {
 	case r.Outcome == Replied, r.Outcome == Waiting && answer == Finished:
 		return served
 	case r.Outcome == Probed:
 		return neutral
-	case shook && !p.givesReplies() && broke:
+	case shook && !p.givesReplies() && (broke || r.Asked && r.Outcome == HungUp):
 		return doubtful
 	case shook && !p.givesReplies():
 		return served
+	case mayBeReset && !wantsData:
+		return doubtful
 	case r.Outcome == Connected, shook && !wantsData:
 		return neutral
+	case p.staysClosed():
+		return failed
 	case r.named, answer == Sent, slices.Contains(p.bans, r.Client):
 		return harmless
-	case !p.closedSince.IsZero():
-		return failed
 	case !shook:
 		return p.weighLost(r, answer)
 	case broke && r.Asked:
