@@ -49,6 +49,8 @@ type Finding struct {
 	Impossible bool
 	// OnePort goes with fault.ServerSetup, and means that the server's other ports may work.
 	OnePort bool
+	// Refused means that the server has reset the probe. Its silence, by contrast, may be the work of a firewall.
+	Refused bool
 }
 
 func unprepared(remedy, format string, args ...any) Finding {
@@ -245,10 +247,12 @@ func (t Probe) judgeEcho(way way, to netip.AddrPort, got *echo, own portcheck.St
 	case got.reset && tcp && own == portcheck.Open:
 		refuses := unprepared("make it listen on all addresses, or also on "+virtual.String(), "its program listens only on the server's own address, and refuses %s", to)
 		refuses.OnePort = true
+		refuses.Refused = true
 		return refuses
 	case got.reset && tcp:
 		closed := silent("it has %s, but no program listens on port %d", virtual, to.Port())
 		closed.Remedy = fmt.Sprintf("on %s, start the program, or make it listen on that port", t.Addr.Addr())
+		closed.Refused = true
 		return closed
 	}
 	return Finding{}

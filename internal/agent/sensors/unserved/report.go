@@ -92,7 +92,7 @@ func (w *Watcher) Report() (faults []fault.Fault, services []api.Unserved) {
 func (t troubled) disprovedBy(measured handshakes.Service) bool {
 	onlyStrangers := serves(measured) && len(measured.Lost) == 0
 	for _, b := range t.broken {
-		if !onlyStrangers && !b.examined.Before(measured.Completed) {
+		if (b.Refused || !onlyStrangers) && !b.examined.Before(measured.Completed) {
 			return false
 		}
 	}

@@ -508,7 +508,15 @@ func TestBansAndFloodsBlameNoServer(t *testing.T) {
 		w.loseClients(0, measured)
 		w.reports("server-setup*1 all")
 	})
-	inWorld(t, "the same with masq, and without measurement", 1, func(w *world) {
+	inWorld(t, "new clients of a server that refuses the probes too", 1, func(w *world) {
+		serving(w).Completed = time.Now().Add(-time.Minute)
+		w.probe = func(context.Context, *suspect) serverprobe.Finding {
+			return serverprobe.Finding{Code: fault.ServerSetup, Message: "no listener", Refused: true}
+		}
+		w.breakServers(0)
+		w.reports("server-setup*1 all")
+	})
+	inWorld(t, "a flood with masq, and without measurement", 1, func(w *world) {
 		w.service.Destinations[0].Forward = ipvs.Masq
 		w.deaf[w.counters[0].Addr] = true
 		flood := func(answered uint64) {

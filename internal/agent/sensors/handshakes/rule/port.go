@@ -123,9 +123,12 @@ func (p *Port) Step(o Observation) {
 // add learns from a result, and reports whether it is a new one.
 func (p *Port) add(r result) bool {
 	// The later SYNs of a connection are sampled again.
-	again := r.Outcome == Lost && slices.ContainsFunc(p.results, func(o result) bool { return o.Flow == r.Flow })
-	if again || r.At.Before(p.retired) {
+	isSame := func(o result) bool { return o.Flow == r.Flow }
+	if r.Outcome == Lost && slices.ContainsFunc(p.results, isSame) || r.At.Before(p.retired) {
 		return false
+	}
+	if r.Late {
+		p.results = slices.DeleteFunc(p.results, isSame)
 	}
 
 	if r.Outcome != Lost {

@@ -187,6 +187,20 @@ func TestFailuresWithoutAProofAreCounted(t *testing.T) {
 	}
 }
 
+func TestLongPollsAreNoFailuresWhileTheyGetReplies(t *testing.T) {
+	w := newWorld(1)
+	w.run(30, five(replied), nil)
+	w.repliesAfter = 25 * time.Second
+	if v, _ := w.run(60, five(polling), failsCheck); v.State != Served || v.Failed > 0 {
+		t.Errorf("with replies: %+v", v)
+	}
+
+	w.repliesAfter = 0
+	if v, _ := w.run(60, five(polling), failsCheck); v.State != NoReplies {
+		t.Errorf("without: %+v", v)
+	}
+}
+
 func TestAnswersAreWatchedOnlyInDoubt(t *testing.T) {
 	for name, one := range map[string]traffic{
 		"clients":                  five(replied),

@@ -63,6 +63,8 @@ type Sample struct {
 	// Repeated means that the client has sent its SYN again, Asked that it has sent data, and Greeted that it had got
 	// some before.
 	Repeated, Asked, Greeted bool
+	// Late goes with Replied, and means that the connection was reported as Waiting before.
+	Late bool
 }
 
 // Totals tell of all connections of a port, whether sampled or not.

@@ -23,8 +23,8 @@ const (
 const (
 	// testimonies is the number of answers that must be seen for a doubt, in each testimonyTime.
 	testimonies, testimonyTime = 3, time.Minute
-	// habitTime is how long a port is known to give empty answers.
-	habitTime = time.Hour
+	// A port is known to give empty answers for emptyTime. One late reply must not excuse a hang for as long.
+	emptyTime, lateTime = time.Hour, 2 * time.Minute
 )
 
 // An opening says how the connections of a port begin.
@@ -44,6 +44,8 @@ type habits struct {
 	// empties counts the empty answers that a reply has followed at once, and emptied is the last of them.
 	empties int
 	emptied time.Time
+	// late is the last connection that has got its reply after ReplyPatience.
+	late time.Time
 }
 
 // learn takes a client that was served, and the results before it.
@@ -56,6 +58,9 @@ func (h *habits) learn(r result, before []result) {
 		h.newcomers |= 1
 	}
 
+	if r.Late {
+		h.late = r.At
+	}
 	switch {
 	case r.Outcome != Replied:
 	case r.Greeted:
@@ -70,7 +75,7 @@ func (h *habits) learn(r result, before []result) {
 	for i, o := range before {
 		isEmpty := o.Outcome == HungUp && o.regular && o.At.After(h.emptied)
 		if isEmpty && i+1 < len(before) && before[i+1].Outcome == Replied {
-			if o.At.Sub(h.emptied) > habitTime {
+			if o.At.Sub(h.emptied) > emptyTime {
 				h.empties = 0
 			}
 			h.empties++
@@ -86,7 +91,7 @@ func (h habits) isOpen() bool {
 }
 
 func (h habits) allowEmpty(at time.Time) bool {
-	return h.empties >= minBursts && at.Sub(h.emptied) < habitTime
+	return h.empties >= minBursts && at.Sub(h.emptied) < emptyTime
 }
 
 // weighAll weighs the results again, because later answers and showings tell about earlier connections.
@@ -159,6 +164,8 @@ func (p *Port) weigh(r result, answer Answer) weight {
 		return failed
 	case broke, r.Outcome == GaveUp:
 		return unserved
+	case r.Outcome == Waiting && r.At.Sub(p.habits.late) < lateTime && !p.isUnrefuted(r):
+		return neutral
 	case r.Outcome == Waiting:
 		return waiting
 	case r.Outcome == HungUp && (r.Asked || p.habits.opening == greeting) && !p.habits.allowEmpty(r.At):

@@ -45,6 +45,8 @@ type world struct {
 	totals   Totals
 
 	direct, closed bool
+	// repliesAfter is when a waiting connection gets its reply, if it does.
+	repliesAfter time.Duration
 	// named says whom the firewall turns away. It may be nil.
 	named func(ClientID) bool
 	// watching says whether the answers are watched, and watched has the seconds in which they were.
@@ -101,6 +103,12 @@ func (w *world) connect(client ClientID, s Sample) {
 		due = due.Add(Patience)
 	}
 	w.pending[due] = append(w.pending[due], s)
+
+	if w.repliesAfter > 0 && s.Outcome == Waiting {
+		s.Outcome, s.Answer, s.Late = Replied, Unseen, true
+		due = w.now.Add(w.repliesAfter)
+		w.pending[due] = append(w.pending[due], s)
+	}
 }
 
 // traffic begins the connections of one second.
@@ -163,6 +171,9 @@ func (w *world) step() {
 		w.Show(Showing{Closed: w.closed, Examined: failing, Named: named}, w.now)
 	}
 
+	if slices.ContainsFunc(w.pending[w.now], func(s Sample) bool { return s.Late }) {
+		w.totals.Replied = w.now
+	}
 	w.Step(Observation{Now: w.now, Samples: w.pending[w.now], Totals: w.totals, Watched: w.now.Sub(epoch), Direct: w.direct})
 	delete(w.pending, w.now)
 	w.totals.NewlyCompleted, w.totals.NewlyReplied = 0, 0

@@ -22,6 +22,8 @@ const (
 	// A client that closes its connection within minWait of its last data has not waited for a reply. The timeouts of
 	// real clients are longer than minGiveUp.
 	minWait, minGiveUp = 400 * time.Millisecond, 1500 * time.Millisecond
+	// Up to maxKept connections are followed for maxPoll, if they wait for their first reply.
+	maxKept, maxPoll = 64, time.Minute
 )
 
 // A Sample is a connection to a port.
@@ -41,10 +43,20 @@ func (t *Tap) Collect(now time.Time, visit func(Sample)) {
 			continue
 		}
 		s := t.sampleOf(*shared, now.Sub(t.zero))
+		s.Late = t.kept[i]
 		used[min(s.Standing, 1)]++
 
-		visit(s)
-		if !s.Pending {
+		if !s.Late || s.Outcome == rule.Replied {
+			visit(s)
+		}
+		// Only a late reply tells a long poll from a hang, so a few such connections are followed for longer.
+		mayGetReply := s.Outcome == rule.Waiting && s.Answer <= rule.Missing && now.Sub(s.At) < maxPoll
+		switch {
+		case s.Pending:
+		case mayGetReply && (s.Late || len(t.kept) < maxKept):
+			t.kept[i] = true
+		default:
+			delete(t.kept, i)
 			atomic.StoreUint32(&shared.tag, 0)
 		}
 	}

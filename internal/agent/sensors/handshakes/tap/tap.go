@@ -44,12 +44,14 @@ type Tap struct {
 	zero time.Time
 	// answers is the last time during which they were watched.
 	answers interval
+	// kept has the indexes of the slots that have been reported as rule.Waiting.
+	kept map[int]bool
 }
 
 // Load loads the program. Directors with the same seed give a client the same id.
 func Load(seed uint64) (_ *Tap, err error) {
 	bpfload.RaiseLimit()
-	t := &Tap{indexes: map[netip.AddrPort]uint32{}, zero: kernelZero()}
+	t := &Tap{indexes: map[netip.AddrPort]uint32{}, kept: map[int]bool{}, zero: kernelZero()}
 	defer func() {
 		if err != nil {
 			t.Close()
@@ -191,6 +193,7 @@ func (t *Tap) Stop() {
 	_ = t.socket.Close()
 	t.socket = nil
 	t.answers = interval{}
+	clear(t.kept)
 
 	for i := range t.memory.slots {
 		atomic.StoreUint32(&t.memory.slots[i].tag, 0)

@@ -206,6 +206,33 @@ func TestKernelOutcomes(t *testing.T) {
 	}
 }
 
+func TestKernelLateReply(t *testing.T) {
+	testenv.Need(t, testenv.Netns)
+	b, at := newBench(t), netip.MustParseAddrPort("10.9.0.100:80")
+	release := make(chan struct{})
+	b.serve(at, func(conn net.Conn) { <-release; answer(conn) })
+	conn := b.dial(b.client, at)
+	_, err := conn.Write([]byte("hello"))
+	b.must(err)
+
+	hasAsked := func(s slot) bool { return s.tag != 0 && s.asked != 0 }
+	for deadline := time.Now().Add(patience); !slices.ContainsFunc(b.tap.memory.slots[:], hasAsked); time.Sleep(10 * time.Millisecond) {
+		if time.Now().After(deadline) {
+			t.Fatal("the request is not seen")
+		}
+	}
+	if list := append(b.collect(rule.ReplyPatience), b.collect(rule.ReplyPatience)...); len(list) != 1 || list[0].Outcome != rule.Waiting {
+		t.Errorf("before the reply, the samples are %+v", list)
+	}
+
+	close(release)
+	_, _ = io.ReadAll(conn)
+	conn.Close()
+	if s := b.expect(rule.Replied); !s.Late {
+		t.Errorf("the reply is %+v", s)
+	}
+}
+
 func TestKernelAnswers(t *testing.T) {
 	testenv.Need(t, testenv.Netns, testenv.EachKernel)
 	b := newBench(t)
