@@ -214,6 +214,10 @@ func isSingledOut(list []result) bool {
 
 // doubts returns the connections that the answers or the host may explain, if there are enough to ask.
 func (p *Port) doubts(now time.Time) []result {
+	if !slices.ContainsFunc(p.results, func(r result) bool { return r.Outcome >= Lost }) {
+		return nil
+	}
+
 	// A client that sends nothing may have been reset before it could.
 	list := filter(p.results, func(r result) bool {
 		mayBeReset := r.weight == neutral && r.Outcome == Waiting

@@ -1,7 +1,6 @@
 package tap
 
 import (
-	"math/bits"
 	"slices"
 	"unsafe"
 
@@ -200,80 +199,6 @@ func (a assembler) toClient() code {
 // unlessData jumps if the segment is empty. It destroys r1.
 func unlessData(to string) code {
 	return code{local(r1, tcpOffset, asm.Byte), asm.RSh.Imm(r1, 4), asm.LSh.Imm(r1, 2), asm.JLE.Reg(length, r1, to)}
-}
-
-// ipv4 copies the headers and sets length, or jumps for IPv6. It ignores packets with options, and later fragments.
-func ipv4(otherFamily string) code {
-	const version, total, fragment, protocol = header4, header4 + 2, header4 + 6, header4 + 9
-	return slices.Concat(
-		code{
-			load32(r0, packet, skbProtocol),
-			asm.JEq.Imm(r0, network(unix.ETH_P_IPV6), otherFamily),
-			asm.JNE.Imm(r0, network(unix.ETH_P_IP), "done"),
-		},
-		copyHeaders(header4),
-		code{
-			local(r0, protocol, asm.Byte),
-			asm.JNE.Imm(r0, unix.IPPROTO_TCP, "done"),
-			local(r0, version, asm.Byte),
-			asm.JNE.Imm(r0, 0x45, "done"),
-			local(r0, fragment, asm.Half),
-			asm.JSet.Imm(r0, network(0x1fff), "done"),
-			local(length, total, asm.Half),
-			asm.HostTo(asm.BE, length, asm.Half),
-			asm.Sub.Imm32(length, tcp-header4),
-		},
-	)
-}
-
-// ipv6 is like ipv4. It ignores packets with extension headers.
-func ipv6() code {
-	const payload, nextHeader = header6 + 4, header6 + 6
-	return slices.Concat(
-		copyHeaders(header6),
-		code{
-			local(r0, nextHeader, asm.Byte),
-			asm.JNE.Imm(r0, unix.IPPROTO_TCP, "done"),
-			local(length, payload, asm.Half),
-			asm.HostTo(asm.BE, length, asm.Half),
-		},
-	)
-}
-
-func copyHeaders(to int32) (c code) {
-	// Without CAP_PERFMON, newer verifiers do not trust the helper to fill its buffer.
-	c = append(c, asm.Mov.Imm(r2, 0))
-	for place := int16(to) &^ 7; place < 0; place += 8 {
-		c = append(c, asm.StoreMem(stack, place, r2, asm.DWord))
-	}
-
-	return append(c,
-		asm.Mov.Reg(r1, packet),
-		asm.Mov.Reg(r3, stack),
-		asm.Add.Imm(r3, to),
-		asm.Mov.Imm(r4, tcp+tcpCopied-to),
-		asm.FnSkbLoadBytes.Call(),
-		asm.JNE.Imm(r0, 0, "done"),
-	)
-}
-
-// hash sets both hashes and slotAt.
-func (a assembler) hash(addresses int16) code {
-	c := code{asm.LoadImm(r2, golden, asm.DWord), asm.LoadImm(clientHash, int64(a.seed), asm.DWord)}
-	mix := func(into asm.Register, place int16, size asm.Size) {
-		c = append(c, local(r0, place, size), asm.Xor.Reg(into, r0), asm.Mul.Reg(into, r2))
-	}
-	for place := addresses; place < tcp; place += 4 {
-		mix(clientHash, place, asm.Word)
-	}
-	mix(clientHash, tcpPort, asm.Half)
-	c = append(c, asm.Mov.Reg(flowHash, clientHash))
-	mix(flowHash, tcp, asm.Half)
-
-	// A client's hash is stored. Without this round, one known address would give away the seed, and so the others.
-	fold := code{asm.Mov.Reg(r0, clientHash), asm.RSh.Imm(r0, 32), asm.Xor.Reg(clientHash, r0), asm.Mul.Reg(clientHash, r2)}
-	rekey := code{asm.LoadImm(r0, int64(bits.Reverse64(a.seed)), asm.DWord), asm.Add.Reg(clientHash, r0)}
-	return slices.Concat(c, fold, rekey, fold, a.element(slotAt, flowHash, slotBits, unsafe.Offsetof(inMemory.slots), unsafe.Sizeof(slot{})))
 }
 
 // followSample records a later segment of a sampled connection. An ACK or a RST after the SYN's sequence number shows
