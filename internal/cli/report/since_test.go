@@ -59,8 +59,10 @@ func TestPrintOutages(t *testing.T) {
 	all := api.Outages{RecordedSince: start, Outages: []api.RecordedOutage{
 		{State: api.PeriodNobody, Start: start, End: start, LengthMS: 12_301, Groups: []string{"b", "default"}, Causes: []string{"one", "two"}, EndedBy: "d2"},
 		{State: api.PeriodUnknown, Start: start, End: start, LengthMS: 500, Groups: []string{"b"}, Causes: []string{"three"}},
-		{State: api.OutagePartial, Start: start, End: start, LengthMS: 13_000, Exact: true, Groups: []string{"b"}, Causes: []string{"four"},
-			Services: []api.FailedService{{Name: "db"}, {Name: "db"}, {Name: "dns"}}},
+		{
+			State: api.OutagePartial, Start: start, End: start, LengthMS: 13_000, Exact: true, Groups: []string{"b"}, Causes: []string{"four"},
+			Services: []api.FailedService{{Name: "db"}, {Name: "db"}, {Name: "dns"}},
+		},
 	}}
 	var out, notes strings.Builder
 	if err := printOutages(&out, &notes, all, start.Add(-time.Hour).In(time.FixedZone("CET", 3600))); err != nil {

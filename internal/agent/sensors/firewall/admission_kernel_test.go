@@ -72,8 +72,10 @@ func TestKernelAdmission(t *testing.T) {
 		"ranges with ports": {set("type ipv4_addr . inet_service; flags interval; elements = { 10.9.0.52/30 . 80, 10.9.0.51 . 22 }",
 			"ip saddr . tcp dport @s drop"), "52 53"},
 		"ingress": {"nft 'table netdev t { chain c { type filter hook ingress device eth0 priority 0; ip saddr 10.9.0.52 drop; }; }'", "52"},
-		"after DNAT": {ipt("-t nat -A PREROUTING -p tcp --dport 80 -j DNAT --to 10.9.2.2:81", "-A FORWARD -s 10.9.0.53 -p tcp --dport 81 -j DROP"),
-			"53"},
+		"after DNAT": {
+			ipt("-t nat -A PREROUTING -p tcp --dport 80 -j DNAT --to 10.9.2.2:81", "-A FORWARD -s 10.9.0.53 -p tcp --dport 81 -j DROP"),
+			"53",
+		},
 		"fail2ban with iptables": {ipt("-N f2b", "-A INPUT -p tcp --dport 80 -j f2b", "-A f2b -s 10.9.0.52 -j REJECT", "-A f2b -j RETURN"), "52"},
 		"recent":                 {ipt("-A INPUT -m recent --rcheck -j DROP"), all},
 		"routes":                 {"ip route add blackhole 10.9.0.51; ip route add unreachable 10.9.0.52; ip route add prohibit 10.9.0.53", all},

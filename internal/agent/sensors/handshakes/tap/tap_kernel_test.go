@@ -258,9 +258,13 @@ func TestKernelAnswers(t *testing.T) {
 			outcome rule.Outcome
 			want    rule.Answer
 		}{
-			{80, false, rule.Waiting, rule.Unseen}, {81, false, rule.Lost, rule.Unseen},
-			{80, true, rule.Waiting, rule.Reset}, {81, true, rule.Lost, rule.Reset},
-			{82, true, rule.Lost, rule.Missing}, {83, true, rule.Lost, rule.Sent}, {84, true, rule.Waiting, rule.Finished},
+			{80, false, rule.Waiting, rule.Unseen},
+			{81, false, rule.Lost, rule.Unseen},
+			{80, true, rule.Waiting, rule.Reset},
+			{81, true, rule.Lost, rule.Reset},
+			{82, true, rule.Lost, rule.Missing},
+			{83, true, rule.Lost, rule.Sent},
+			{84, true, rule.Waiting, rule.Finished},
 			{85, true, rule.Lost, rule.Missing},
 		} {
 			b.must(b.tap.WatchAnswers(c.watched))
