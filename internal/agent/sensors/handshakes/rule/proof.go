@@ -99,11 +99,16 @@ func (p *Port) failBesideMonitors(failures []result, now time.Time) bool {
 
 	// Unless more than a few have failed after the first success, that was the end of an outage.
 	first := slices.IndexFunc(p.results, func(r result) bool { return r.weight <= neutral && r.At.After(failures[0].At) })
-	later := map[ClientID]bool{}
-	for _, r := range after(p.results[max(first, 0)]) {
-		later[r.Client] = true
+	return first >= 0 && addresses(after(p.results[first])) > maxBanned
+}
+
+// addresses returns how many different ones a list has.
+func addresses(list []result) int {
+	seen := map[ClientID]bool{}
+	for _, r := range list {
+		seen[r.Client] = true
 	}
-	return first >= 0 && len(later) > maxBanned
+	return len(seen)
 }
 
 // isProven reports whether the failures have one of the three proofs.
@@ -184,9 +189,8 @@ func (p *Port) flickers(now time.Time) bool {
 	}
 
 	regulars := filter(recent, isRegular)
-	all, failing, recovered := map[ClientID]bool{}, map[ClientID]bool{}, map[ClientID]bool{}
+	failing, recovered := map[ClientID]bool{}, map[ClientID]bool{}
 	for _, r := range regulars {
-		all[r.Client] = true
 		if isFailed(r) {
 			failing[r.Client] = true
 		} else if r.weight == served && failing[r.Client] {
@@ -194,7 +198,7 @@ func (p *Port) flickers(now time.Time) bool {
 		}
 	}
 	// A ban lasts, and a limit on the rate hits a minority.
-	byChance := len(recovered) > maxBanned && 2*len(failing) >= len(all)
+	byChance := len(recovered) > maxBanned && 2*len(failing) >= addresses(regulars)
 	return often(regulars) && byChance && outlasts(filter(regulars, isFailed), maxBanned)
 }
 

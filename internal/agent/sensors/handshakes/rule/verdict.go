@@ -61,9 +61,11 @@ func (p *Port) Verdict(now time.Time) Verdict {
 	failures := filter(all, func(r result) bool { return r.weight >= harmless })
 	v := Verdict{State: Served, Failed: len(failures), Sampled: len(all)}
 
-	// Beside clients that are served, floods and long polls are too common for a note. The ban of many may be a mistake.
+	// Beside clients that are served, floods, bans and long polls are too common for a note. But a ban that spares only
+	// a monitor may be a mistake.
 	noted := filter(failures, p.isUnrefuted)
-	isOdd := func(r result) bool { return r.weight >= unserved || r.weight == harmless && r.regular }
+	onlyMonitors := addresses(filter(all, func(r result) bool { return r.weight == served })) <= maxMonitors
+	isOdd := func(r result) bool { return r.weight >= unserved || r.weight == harmless && r.regular && onlyMonitors }
 	if toBegin.isReached(count(all, isOdd), len(all)) && bursts(all, isOdd) >= minBursts {
 		noted = filter(all, isOdd)
 	}
