@@ -1,9 +1,11 @@
 package random
 
 import (
+	"context"
 	"errors"
 	"strings"
 	"syscall"
+	"sync"
 	"time"
 )
 
@@ -110,6 +112,26 @@ var unknownFaults = [][2]string{
 	{"nft table ip odd { chain out { type filter hook output priority 0; oif != lo tcp sport 80 tcp ackseq set 1; }; }", "nft delete table ip odd"},
 }
 
+// crowd sends clients from several addresses to each VIP, until its result is called.
+func (r *run) crowd() (disperse func()) {
+	r.network.Crowd(r.client, "eth0", frontAddress(clientNumber)+"/23")
+	ctx, stop := context.WithCancel(r.t.Context())
+	var clients sync.WaitGroup
+	for _, vip := range r.visited() {
+		clients.Go(func() {
+			for ; ctx.Err() == nil; time.Sleep(200 * time.Millisecond) {
+				r.visit(vip)
+			}
+		})
+	}
+
+	return func() {
+		stop()
+		clients.Wait()
+		r.network.Run(r.client, "nft", "delete table ip crowd")
+	}
+}
+
 // unknownFault breaks all directors alike, and may move the VIPs meanwhile. The client's diary judges the history.
 func unknownFault(r *run) {
 	commands := unknownFaults[r.rand.IntN(len(unknownFaults))]
@@ -124,9 +146,8 @@ func unknownFault(r *run) {
 	}
 
 	// A port needs several clients before it can prove that it has lost them.
-	r.network.Crowd(r.client, "eth0", frontAddress(clientNumber)+"/23")
-	defer r.network.Run(r.client, "nft", "delete table ip crowd")
-	r.sleep(2 * time.Second)
+	defer r.crowd()()
+	r.sleep(4 * time.Second)
 	run(commands[0], false)
 	r.awaitRules(time.Second, statesAreTrue, checkIsStrict, firstLineIsTrue)
 	if h := r.owner; h != nil && r.rand.IntN(2) == 0 {
