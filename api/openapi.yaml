@@ -1914,6 +1914,7 @@ components:
               silent: {type: string, description: "A VIP interface on which nothing is heard, although a gateway used to answer."}
               unanswered: {type: boolean, description: "The group's last owner has found all servers broken or full, and no client has got through since."}
               stays_closed: {type: boolean, description: "closed_port has lasted for longer than a restart takes."}
+              refuted: {type: integer, description: "The number of services whose clients get replies, although no server passes its ping or TCP check."}
               serves_port: {type: boolean, description: "A port of the group still has clients, while those of another fail."}
               replies: {type: boolean, description: "A new connection has got a reply since the director found its last reason to doubt that."}
               program_replies: {type: boolean, description: "That reply came from a program on the director, which may be the tracked one."}

@@ -48,4 +48,6 @@ type Signs struct {
 	// ProgramReplies means that the reply came from a program on the director, which may be the tracked one.
 	Replies        bool `json:"replies,omitempty"`
 	ProgramReplies bool `json:"program_replies,omitempty"`
+	// Refuted counts the services whose clients get replies, although no server passes its ping or TCP check.
+	Refuted int `json:"refuted,omitempty"`
 }

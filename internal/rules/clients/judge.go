@@ -56,9 +56,10 @@ type Director struct {
 	Silent string
 	// Unanswered is api.Signs.Unanswered.
 	Unanswered bool
-	// Ports has the measured ports of the group. The other three are as in api.Signs.
+	// Ports has the measured ports of the group. The others are as in api.Signs.
 	Ports                               []api.Port
 	ServesPort, Replies, ProgramReplies bool
+	Refuted                             int
 }
 
 // A Check is the state of a tracked check.

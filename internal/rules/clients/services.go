@@ -200,7 +200,10 @@ func conditionOf(s *ipvs.Service, effective ipvs.Effective) condition {
 func (f Facts) servers(d Director) (list []Cause, working bool) {
 	s := f.Services
 	refusing := map[netip.Addr]int{}
-	down := s.down()
+	down := s.down() - min(d.Refuted, s.Ignored.Count)
+	if d.Refuted >= s.Ignored.Count {
+		s.Ignored = Some{}
+	}
 	for _, u := range d.Unserved {
 		// A service whose checks are ignored has been counted already.
 		if u.All && refusing[u.Service.Addr] < s.open[u.Service.Addr] {

@@ -58,6 +58,7 @@ func FactsOf(s api.Status, g api.GroupSummary, groupOf func(netip.Addr) string) 
 			}
 			d.Listens, d.Silent, d.Unanswered = signs.Listens, signs.Silent, signs.Unanswered
 			d.ServesPort = signs.ServesPort
+			d.Refuted = signs.Refuted
 			d.Replies = signs.Replies
 			d.ProgramReplies = signs.ProgramReplies
 			if signs.Unstarted != "" {

@@ -1,7 +1,6 @@
 package status
 
 import (
-	"cmp"
 	"maps"
 	"slices"
 	"time"
@@ -25,8 +24,8 @@ type serverless struct {
 	table     ipvs.Table
 	effective ipvs.Effective
 	groups    map[string][]history.Failure
-	// failsOpen has those whose failed servers get the connections nevertheless.
-	failsOpen map[ipvs.ServiceKey]bool
+	// presumed has those whose outage is a presumption.
+	presumed map[ipvs.ServiceKey]bool
 }
 
 // update visits all services, unless nothing has changed.
@@ -45,7 +44,7 @@ func (l *serverless) update(table ipvs.Table, effective ipvs.Effective) {
 			f.Untried = true
 		case clients.IsDead(s, effective):
 			f.Cause = "no healthy server"
-			l.failsOpen[s.Key] = clients.HasWeight(s.Key, effective)
+			l.presumed[s.Key] = clients.HasWeight(s.Key, effective) && onlyReaches(s, table.Checks())
 		default:
 			continue
 		}
@@ -60,38 +59,12 @@ type serviceFindings struct {
 	table ipvs.Table
 	down  map[history.Failure]history.Evidence
 	// untried has the services with history.Failure.Untried.
-	untried map[ipvs.ServiceKey]bool
-	// presumed has the services that fail open.
+	untried  map[ipvs.ServiceKey]bool
 	presumed map[ipvs.ServiceKey]presumption
 	// explained has the last look at which a known cause has kept the clients from a service. The zero key stands for the
 	// ports of programs. allExplained is that for the whole group.
 	explained    map[ipvs.ServiceKey]time.Time
 	allExplained time.Time
-}
-
-// A presumption is an outage that rests on health checks alone. They may be wrong, or cut off from servers that work.
-type presumption struct {
-	// refuted is the first reply to a client after since.
-	since, refuted time.Time
-	// until is zero as long as the outage stands.
-	until time.Time
-}
-
-// next ends the outage once a reply speaks against it. After a real one, the checks soon pass again, and date its end.
-func (p presumption) next(latest handshakes.Latest, now time.Time) presumption {
-	p.since = cmp.Or(p.since, now)
-	if p.refuted.IsZero() && latest.Replied.After(p.since) {
-		p.refuted = latest.Replied
-	}
-
-	switch {
-	case p.refuted.IsZero(), !p.until.IsZero():
-	case p.since.Sub(latest.Failed) > recent:
-		p.until = p.since
-	case now.Sub(p.refuted) > recent:
-		p.until = p.refuted
-	}
-	return p
 }
 
 // findDown sets Proof.Down.
@@ -134,12 +107,12 @@ func (g *groupProof) addServerless() {
 	last, untried := &g.last.services, map[ipvs.ServiceKey]bool{}
 	presumed := map[ipvs.ServiceKey]presumption{}
 	for _, f := range g.serverless.groups[g.name] {
-		if g.serverless.failsOpen[f.Key] {
+		if g.serverless.presumed[f.Key] {
 			presumed[f.Key] = last.presumed[f.Key].next(g.clients.Services[f.Key], g.now)
 		}
-		if until := presumed[f.Key].until; !until.IsZero() {
-			if last.presumed[f.Key].until.IsZero() {
-				g.Down[f] = history.Evidence{Until: until}
+		if p := presumed[f.Key]; p.isRefuted() {
+			if !last.presumed[f.Key].isRefuted() {
+				g.Down[f] = history.Evidence{Until: p.until}
 			}
 			continue
 		}

@@ -90,6 +90,26 @@ func TestRepliesOverruleChecksThatFailOpen(t *testing.T) {
 	}
 }
 
+func TestGroupIsServedWhileOnlyItsChecksAreCutOff(t *testing.T) {
+	for check, refuted := range map[string]int{"tcp": 1, "http": 0} {
+		p, _ := proving(t, bereft{}, `{checks: {c: {`+check+`: {}}}, services: [{service: "tcp://10.9.0.100:80", checks: [c], destinations: ["10.9.0.21"]}]}`)
+		m, began := &fakeMeasurer{}, time.Now()
+		p.Clients = m
+
+		lacked := false
+		for seconds := range 10 {
+			// A client comes every 4 s.
+			replied := began.Add(time.Duration(seconds/4*4)*time.Second - time.Millisecond)
+			m.Services = map[ipvs.ServiceKey]handshakes.Latest{ipvs.ServiceAt(ipvs.TCP, webPort): {Replied: replied}}
+			lacked = len(proofAfter(p, began, seconds).Lacks) > 0 || lacked
+		}
+		signs := p.vouch(api.Signs{Group: api.DefaultGroup}, nil, began)
+		if lacked != (refuted == 0) || signs.Refuted != refuted {
+			t.Errorf("with the check %s, the group has an outage: %t, and the signs are %+v", check, lacked, signs)
+		}
+	}
+}
+
 func TestPortFailsAlone(t *testing.T) {
 	p, node := proving(t, bereft{}, beside(workingServers))
 	m, began := &fakeMeasurer{}, time.Now()

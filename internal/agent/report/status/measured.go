@@ -48,6 +48,8 @@ type guesses struct {
 	found time.Time
 	// cutOff means that one is the loss of the network, which would also explain why no further client is seen.
 	cutOff bool
+	// refuted is api.Signs.Refuted.
+	refuted int
 }
 
 func (before guesses) next(causes []clients.Cause, now time.Time) (g guesses) {
@@ -73,6 +75,7 @@ func (p *Prover) vouch(signs api.Signs, proofs []track.Proof, now time.Time) api
 	// Nobody follows the guesses of an anycast group.
 	if stored, followed := p.guessed.Load(signs.Group); followed {
 		g := stored.(guesses)
+		signs.Refuted = g.refuted
 		if !g.cutOff {
 			oldest = now.Add(-rule.Lapse)
 		}
@@ -104,9 +107,11 @@ func (g *groupProof) causes(facts clients.Facts) []clients.Cause {
 	for _, p := range g.clients.Troubled {
 		d.Ports = append(d.Ports, p.Public())
 	}
+	d.Refuted, _ = tally(g.last.services.presumed)
 	causes := clients.Judge(facts).Causes
 
 	g.last.guesses = g.last.guesses.next(causes, g.now)
+	g.last.guesses.refuted = d.Refuted
 	g.guessed.Store(g.name, g.last.guesses)
 	if len(causes) == 0 {
 		return nil

@@ -224,6 +224,7 @@ func (g *groupProof) prove(own api.NodeStatus, services clients.Services) bool {
 
 	causes = slices.DeleteFunc(causes, sparesGroup)
 	causes = g.watchServers(causes, facts)
+	_, mayBeRefuted := tally(g.last.services.presumed)
 	var doubted time.Time
 	amiss := false
 	for _, c := range causes {
@@ -235,6 +236,8 @@ func (g *groupProof) prove(own api.NodeStatus, services clients.Services) bool {
 		switch {
 		case c.Kind == clients.Servers && c.Node == "" && g.now.Sub(g.last.lacking) < verdictDelay:
 			// New servers may still be having their first check.
+		case c.Presumed && mayBeRefuted:
+			// The record of a group can be dated back, but not taken back.
 		case c.Outage:
 			g.lose(until, text, doubt)
 			g.witness(c, d, until, doubt)
