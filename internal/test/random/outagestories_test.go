@@ -4,8 +4,8 @@ import (
 	"context"
 	"errors"
 	"strings"
-	"syscall"
 	"sync"
+	"syscall"
 	"time"
 )
 

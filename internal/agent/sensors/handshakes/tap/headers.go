@@ -66,18 +66,27 @@ func copyHeaders(to int32) (c code) {
 	)
 }
 
-// hash sets both hashes and slotAt.
-func (a assembler) hash(addresses int16) code {
+// An end has the places of an address and of a port on the stack.
+type end struct{ address, port int16 }
+
+// ends returns the sender and the receiver of a packet whose addresses have that many bytes.
+func ends(size int16) (from, to end) { return end{tcp - 2*size, tcp}, end{tcp - size, tcpPort} }
+
+// hash sets both hashes and slotAt. They are the same for both directions of a connection.
+func (a assembler) hash(client, server end) code {
 	c := code{asm.LoadImm(r2, golden, asm.DWord), asm.LoadImm(clientHash, int64(a.seed), asm.DWord)}
 	mix := func(into asm.Register, place int16, size asm.Size) {
 		c = append(c, local(r0, place, size), asm.Xor.Reg(into, r0), asm.Mul.Reg(into, r2))
 	}
-	for place := addresses; place < tcp; place += 4 {
-		mix(clientHash, place, asm.Word)
+	size := tcp - max(client.address, server.address)
+	for _, address := range []int16{client.address, server.address} {
+		for place := address; place < address+size; place += 4 {
+			mix(clientHash, place, asm.Word)
+		}
 	}
-	mix(clientHash, tcpPort, asm.Half)
+	mix(clientHash, server.port, asm.Half)
 	c = append(c, asm.Mov.Reg(flowHash, clientHash))
-	mix(flowHash, tcp, asm.Half)
+	mix(flowHash, client.port, asm.Half)
 
 	// A client's hash is stored. Without this round, one known address would give away the seed, and so the others.
 	fold := code{asm.Mov.Reg(r0, clientHash), asm.RSh.Imm(r0, 32), asm.Xor.Reg(clientHash, r0), asm.Mul.Reg(clientHash, r2)}

@@ -135,7 +135,7 @@ func (a assembler) fromClient() code {
 	}
 	return slices.Concat(
 		ipv4("ipv6 from client"),
-		a.hash(addresses4),
+		a.hash(ends(4)),
 		onlySYN,
 		code{local(r2, addresses4, asm.Word), local(r3, addresses4+4, asm.Word)},
 		mapped(source, r2),
@@ -144,7 +144,7 @@ func (a assembler) fromClient() code {
 
 		label("ipv6 from client"),
 		ipv6(),
-		a.hash(source),
+		a.hash(ends(16)),
 		onlySYN,
 		jump("syn"),
 	)
@@ -153,24 +153,20 @@ func (a assembler) fromClient() code {
 // toClient notes what the director sends on a sampled connection. The socket gets such packets only during WatchAnswers.
 func (a assembler) toClient() code {
 	answers := unsafe.Offsetof(inSlot.answers)
-	swap := func(one, other int16, size asm.Size) code {
-		return code{local(r0, one, size), local(r1, other, size), asm.StoreMem(stack, one, r1, size), asm.StoreMem(stack, other, r0, size)}
+	hash := func(size int16) code {
+		server, client := ends(size)
+		return a.hash(client, server)
 	}
 	return slices.Concat(
 		label("to client"),
 		code{asm.JNE.Imm(r0, unix.PACKET_OUTGOING, "done")},
 		ipv4("ipv6 to client"),
-		swap(addresses4, addresses4+4, asm.Word),
-		swap(tcp, tcpPort, asm.Half),
-		a.hash(addresses4),
+		hash(4),
 		jump("answer"),
 
 		label("ipv6 to client"),
 		ipv6(),
-		swap(source, destination, asm.DWord),
-		swap(source+8, destination+8, asm.DWord),
-		swap(tcp, tcpPort, asm.Half),
-		a.hash(source),
+		hash(16),
 
 		label("answer"),
 		tag(r2, flowHash),
