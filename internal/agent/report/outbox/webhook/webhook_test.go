@@ -253,6 +253,7 @@ func TestChangesOfTheTableAreNotPosted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSite(t, 500)
 		time.AfterFunc(time.Second/2, func() {
+			synctest.Wait()
 			for range 2000 {
 				s.events.Add(api.Event{Kind: events.TableChanged, Cause: "change"})
 			}
