@@ -103,7 +103,7 @@ func TestGroupIsServedWhileOnlyItsChecksAreCutOff(t *testing.T) {
 			m.Services = map[ipvs.ServiceKey]handshakes.Latest{ipvs.ServiceAt(ipvs.TCP, webPort): {Replied: replied}}
 			lacked = len(proofAfter(p, began, seconds).Lacks) > 0 || lacked
 		}
-		signs := p.vouch(api.Signs{Group: api.DefaultGroup}, nil, began)
+		signs := p.vouch(api.Signs{Group: api.DefaultGroup}, m.Group, nil, began)
 		if lacked != (refuted == 0) || signs.Refuted != refuted {
 			t.Errorf("with the check %s, the group has an outage: %t, and the signs are %+v", check, lacked, signs)
 		}

@@ -31,7 +31,7 @@ const (
 type Measurer interface {
 	Of(group string) handshakes.Group
 	Explained(groups map[string]bool)
-	Measurement() *api.Measurement
+	Measurement() (*api.Measurement, map[string]handshakes.Group)
 }
 
 func (p *Prover) measured(group string) handshakes.Group {
@@ -70,8 +70,9 @@ func (before guesses) next(causes []clients.Cause, now time.Time) (g guesses) {
 }
 
 // vouch returns what the connections of a group's clients add to its signs. proofs are those of its tracked checks.
-func (p *Prover) vouch(signs api.Signs, proofs []track.Proof, now time.Time) api.Signs {
-	m, oldest := p.measured(signs.Group), now.Add(-recent)
+// m must be the reading that the failing ports are from: one without them does not say that the other ports serve.
+func (p *Prover) vouch(signs api.Signs, m handshakes.Group, proofs []track.Proof, now time.Time) api.Signs {
+	oldest := now.Add(-recent)
 	// Nobody follows the guesses of an anycast group.
 	if stored, followed := p.guessed.Load(signs.Group); followed {
 		g := stored.(guesses)
@@ -117,7 +118,7 @@ func (g *groupProof) causes(facts clients.Facts) []clients.Cause {
 		return nil
 	}
 
-	signs := g.vouch(api.Signs{Group: g.name}, g.checks, g.now)
+	signs := g.vouch(api.Signs{Group: g.name}, g.clients, g.checks, g.now)
 	d.ServesPort = signs.ServesPort
 	d.Replies = signs.Replies
 	d.ProgramReplies = signs.ProgramReplies

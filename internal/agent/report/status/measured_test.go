@@ -20,9 +20,12 @@ var webPort = netip.MustParseAddrPort("10.9.0.100:80")
 
 type fakeMeasurer struct{ handshakes.Group }
 
-func (m *fakeMeasurer) Of(string) handshakes.Group  { return m.Group }
-func (*fakeMeasurer) Explained(map[string]bool)     {}
-func (*fakeMeasurer) Measurement() *api.Measurement { return nil }
+func (m *fakeMeasurer) Of(string) handshakes.Group { return m.Group }
+func (*fakeMeasurer) Explained(map[string]bool)    {}
+
+func (m *fakeMeasurer) Measurement() (*api.Measurement, map[string]handshakes.Group) {
+	return nil, map[string]handshakes.Group{api.DefaultGroup: m.Group}
+}
 
 func TestMeasuredOutageHasTheTimesOfItsClients(t *testing.T) {
 	p, _ := proving(t, healthy{}, `{vips: [10.9.0.100], services: []}`)
@@ -91,9 +94,9 @@ func TestOnlyNewerRepliesOverruleAGuess(t *testing.T) {
 		"after it":                   {guesses{}, dead, 5, [2]bool{true, true}},
 		"from another program":       {guesses{}, closed, 5, [2]bool{true, false}},
 	} {
-		p := &Prover{Clients: &fakeMeasurer{handshakes.Group{ProgramReplied: ago(c.replied)}}}
+		p, m := &Prover{}, handshakes.Group{ProgramReplied: ago(c.replied)}
 		p.guessed.Store("a", c.guess)
-		if s := p.vouch(api.Signs{Group: "a"}, []track.Proof{c.proof}, now); [2]bool{s.Replies, s.ProgramReplies} != c.want {
+		if s := p.vouch(api.Signs{Group: "a"}, m, []track.Proof{c.proof}, now); [2]bool{s.Replies, s.ProgramReplies} != c.want {
 			t.Errorf("%s: %+v", name, s)
 		}
 	}
@@ -103,10 +106,35 @@ func TestPortWithLongSessionsStillHasClients(t *testing.T) {
 	now := time.Now()
 	failing := []handshakes.Port{{Verdict: rule.Verdict{State: rule.NoAnswer, Since: now.Add(-time.Minute)}}}
 	for age, want := range map[time.Duration]bool{time.Hour: true, 48 * time.Hour: false} {
-		p := &Prover{Clients: &fakeMeasurer{handshakes.Group{Troubled: failing, Served: now.Add(-age), Untouched: now.Add(-age)}}}
-		if s := p.vouch(api.Signs{Group: "a"}, nil, now); s.ServesPort != want {
+		m := handshakes.Group{Troubled: failing, Served: now.Add(-age), Untouched: now.Add(-age)}
+		if s := new(Prover).vouch(api.Signs{Group: "a"}, m, nil, now); s.ServesPort != want {
 			t.Errorf("%v after its last handshake: %+v", age, s)
 		}
+	}
+}
+
+func TestPortThatRecoversDuringALookSparesItsGroup(t *testing.T) {
+	p, _ := proving(t, healthy{}, `{vips: [10.9.0.100], services: []}`)
+	m, began := &fakeMeasurer{}, time.Now()
+	p.Clients = m
+	failing := []handshakes.Port{{Address: webPort, Verdict: rule.Verdict{State: rule.NoAnswer, Since: began.Add(-time.Minute), Last: began}}}
+	m.Served = began
+
+	// This call waits for the Watcher's lock, and so for its next verdicts.
+	p.UsedPorts = func() ([]netip.AddrPort, bool) {
+		m.Troubled = nil
+		return nil, true
+	}
+
+	m.Troubled = failing
+	if proof := proofAfter(p, began, 0); len(proof.Lacks) > 0 || len(proof.Down) != 1 {
+		t.Errorf("the record gets %q, want only the port", recorded(proof, began))
+	}
+
+	m.Troubled = failing
+	own := api.NodeStatus{Serving: &api.Serving{}}
+	if p.Report(&own); len(own.Signs) != 1 || !own.Signs[0].ServesPort {
+		t.Errorf("status gets the signs %+v, want that another port serves", own.Signs)
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/node/reply"
+	"github.com/ipvs-ha/ipvs-ha/internal/agent/sensors/handshakes"
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
 	"github.com/ipvs-ha/ipvs-ha/internal/health/track"
 	"github.com/ipvs-ha/ipvs-ha/internal/model/fault"
@@ -28,8 +29,10 @@ const (
 // Report adds to this director's report what costs too much for each look of an idle agent. It is safe for concurrent use.
 func (p *Prover) Report(own *api.NodeStatus) {
 	own.Faults = append(own.Faults, p.findNotes(*own)...)
+
+	var measured map[string]handshakes.Group
 	if p.Clients != nil {
-		own.Measurement = p.Clients.Measurement()
+		own.Measurement, measured = p.Clients.Measurement()
 	}
 
 	groups := map[string][]netip.Addr{}
@@ -47,7 +50,7 @@ func (p *Prover) Report(own *api.NodeStatus) {
 	for _, name := range slices.Sorted(maps.Keys(groups)) {
 		signs := api.Signs{Group: name, Silent: p.silentLink(name), Unanswered: p.isUnanswered(name)}
 		proofs := p.proofs(name, groups[name])
-		signs = p.vouch(signs, proofs, time.Now())
+		signs = p.vouch(signs, measured[name], proofs, time.Now())
 		for _, proof := range proofs {
 			signs.Listens = signs.Listens || proof.Listens && proof.Failure == ""
 			if proof.Unstarted && clients.IsProgram(proof.Kind) {

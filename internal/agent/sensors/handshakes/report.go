@@ -176,8 +176,8 @@ func (w *Watcher) Explained(groups map[string]bool) {
 // draws reports whether the packets for a port come to this director at this moment.
 func (w *Watcher) draws(s *sight, p Port) bool { return w.cfg.Draws(s.layout.table, p.Address.Addr()) }
 
-// Measurement returns the report for status.
-func (w *Watcher) Measurement() *api.Measurement {
+// Measurement returns the report for status, and the groups as of the same moment. The caller must not modify those.
+func (w *Watcher) Measurement() (*api.Measurement, map[string]Group) {
 	s, now := w.sight.Load(), time.Now()
 	m := &api.Measurement{Obstacle: s.obstacle, UDPServices: s.layout.udpServices, OmittedAddresses: s.layout.omitted}
 	for _, p := range s.ports {
@@ -186,7 +186,7 @@ func (w *Watcher) Measurement() *api.Measurement {
 			m.Ports = append(m.Ports, p.Public())
 		}
 	}
-	return m
+	return m, s.groups
 }
 
 // Public returns p as the API has it.

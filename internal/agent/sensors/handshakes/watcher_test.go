@@ -143,6 +143,11 @@ func (d *director) pass(seconds int, outcome rule.Outcome, ports ...netip.AddrPo
 	return pause
 }
 
+func (d *director) report() *api.Measurement {
+	m, _ := d.Measurement()
+	return m
+}
+
 func (d *director) expectFaults(when, want string) {
 	d.t.Helper()
 	var got []string
@@ -235,7 +240,7 @@ func TestDrainedServiceFailsWhileItRefusesClients(t *testing.T) {
 
 		d.pass(17, rule.Lost, web)
 		d.expectFaults("with a client", unserved)
-		if p := d.Measurement().Ports[0]; !p.Drained || p.State != api.ClientsNotServed {
+		if p := d.report().Ports[0]; !p.Drained || p.State != api.ClientsNotServed {
 			t.Errorf("the port is %+v", p)
 		}
 
@@ -439,15 +444,15 @@ func TestWhatCannotMeasureSaysSo(t *testing.T) {
 	d.cfg.Settings.Set(configs.Config{})
 	d.pass(1, rule.Lost, web)
 	d.expectFaults("without the key", "")
-	if m := d.Measurement(); m.Obstacle != "measure_clients is false" || d.fake.listens {
+	if m := d.report(); m.Obstacle != "measure_clients is false" || d.fake.listens {
 		t.Errorf("%+v; it listens: %t", m, d.fake.listens)
 	}
 
 	d = newDirector(t, t.TempDir(), "self", "")
 	d.tap = nil
 	d.load = func(uint64) (source, error) { return nil, errors.New("no BPF") }
-	if pause := d.pass(1, rule.Lost); d.Measurement().Obstacle != "no BPF" || pause != 0 {
-		t.Errorf("%+v, and the next look after %s", d.Measurement(), pause)
+	if pause := d.pass(1, rule.Lost); d.report().Obstacle != "no BPF" || pause != 0 {
+		t.Errorf("%+v, and the next look after %s", d.report(), pause)
 	}
 }
 
@@ -488,7 +493,7 @@ func TestPortsHaveALimit(t *testing.T) {
 	d.pass(1, rule.Replied, many...)
 
 	d.expectFaults("among many ports", unserved)
-	if len(d.ports) != maxPorts || len(d.fake.watched) != maxPorts+1 || len(d.Measurement().Ports) != api.MaxPorts {
-		t.Errorf("%d ports, of which %d are watched and %d reported", len(d.ports), len(d.fake.watched), len(d.Measurement().Ports))
+	if len(d.ports) != maxPorts || len(d.fake.watched) != maxPorts+1 || len(d.report().Ports) != api.MaxPorts {
+		t.Errorf("%d ports, of which %d are watched and %d reported", len(d.ports), len(d.fake.watched), len(d.report().Ports))
 	}
 }
