@@ -172,10 +172,7 @@ func compareKeepalived(t *testing.T, n int) {
 	}{
 		{"kill -9", func(o *node) func() { k.strike(kill9, o); return func() { k.heal(kill9, o) } }},
 		{"SIGSTOP for 5 s", func(o *node) func() { k.strike(sigstop, o); return func() { k.heal(sigstop, o) } }},
-		{"cut off from the other", func(o *node) func() {
-			mend := cutFromAll(true, true)(k.lab, o)
-			return func() { mend(); k.awaitWhole() }
-		}},
+		{"cut off from the other", func(o *node) func() { return cutFromAll(true, true)(k.lab, o) }},
 	} {
 		t.Run(f.name, func(t *testing.T) {
 			k.t, k.probe.t = t, t
@@ -184,7 +181,12 @@ func compareKeepalived(t *testing.T, n int) {
 				heal := sync.OnceFunc(f.strike(k.owner()))
 				defer heal()
 				time.Sleep(5 * time.Second) // keepalived takes over after 3.6 s
+				if !k.has(k.nodes[0]) || !k.has(k.nodes[1]) {
+					t.Error("the fault has not left the VIP on both directors")
+				}
+
 				heal()
+				k.awaitWhole() // a keepalived that is still starting has its old VIP, and no pid files for a signal
 			}
 			gaps, overlap := k.probe.moves()
 			results.add("keepalived: "+f.name, tally{runs: n, gaps: gaps, overlap: overlap})
