@@ -2,6 +2,9 @@ package serving
 
 import (
 	"context"
+	"fmt"
+	"hash/crc32"
+	"math/rand/v2"
 	"net/netip"
 	"slices"
 	"time"
@@ -19,8 +22,20 @@ func (w *world) latency() time.Duration {
 	return w.between(50*time.Microsecond, 2*time.Millisecond) + locked(w, func() time.Duration { return w.delay })
 }
 
-func (w *world) loses() bool {
-	return locked(w, func() bool { return w.loss > 0 && w.dice.IntN(100) < w.loss })
+// loses reports whether the network drops a datagram. Each direction of each protocol has its own dice, so that the seed
+// decides which datagrams are lost, and the order of goroutines does not.
+func (w *world) loses(from, to *host, message []byte) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.loss == 0 {
+		return false
+	}
+
+	stream := fmt.Sprint(from.name, to.name, isGroupMessage(message))
+	if w.lossDice[stream] == nil {
+		w.lossDice[stream] = rand.New(rand.NewPCG(w.seed, uint64(crc32.ChecksumIEEE([]byte(stream)))))
+	}
+	return w.lossDice[stream].IntN(100) < w.loss
 }
 
 // reach returns the agent that a packet to the cluster port of h would reach, or nil.
@@ -35,7 +50,7 @@ func (a *agent) reach(h *host) *agent {
 }
 
 func (a *agent) sendDatagram(id string, message []byte) bool {
-	if to, b := a.reach(a.w.host(id)), slices.Clone(message); to != nil && !a.w.loses() {
+	if to, b := a.reach(a.w.host(id)), slices.Clone(message); to != nil && !a.w.loses(a.host, to.host, b) {
 		time.AfterFunc(a.w.latency(), func() {
 			if to.awake() {
 				to.Hear(a.host.id, b)
