@@ -21,7 +21,7 @@ import (
 )
 
 // A lab is a master and two standbys, d2 and d3, with fake kernels. It is the master's Kernel and Node. Its
-// daemon sends nothing unless it is nudged.
+// daemon sends nothing unless it is nudged, or until fill.
 type lab struct {
 	Kernel
 	*Sender
@@ -29,6 +29,8 @@ type lab struct {
 	master ipvs.Daemon
 	hosts  map[string]*host
 	faults []fault.Fault
+
+	severalBuffers bool
 
 	mu       sync.Mutex
 	held     [][]byte
@@ -175,7 +177,7 @@ func (a alarm) Stop()                 { a.timer.Stop() }
 func (l *lab) Alarm() (quiet.Alarm, error) { return alarm{time.NewTimer(0)}, nil }
 
 func (l *lab) Nudger(ipvs.Daemon) (Nudger, error) { return l, nil }
-func (l *lab) Ordered() bool                      { return true }
+func (l *lab) Ordered() bool                      { return !l.severalBuffers }
 func (l *lab) Close() error                       { return nil }
 
 func (l *lab) Needed() (needed bool) {
@@ -187,19 +189,33 @@ func (l *lab) Nudge(t syncd.Token, _ bool) error {
 	nudge := t.Message(7)
 	nudge[19] = 1 // the client port
 	l.do(func() {
-		for _, m := range append(l.held, nudge) {
-			if l.captured != nil {
-				l.captured.messages <- m
-			}
-			for _, h := range l.hosts {
-				if l.master.Interface != syncd.Loopback && !h.deaf {
-					h.arrive(m)
-				}
-			}
-		}
-		l.held, l.nudges = nil, l.nudges+1
+		l.held = append(l.held, nudge)
+		l.nudges++
+		l.sendHeld()
 	})
 	return nil
+}
+
+// fill opens a connection that fills the daemon's message, and one more that stays behind.
+func (l *lab) fill() {
+	l.open(1)
+	l.do(l.sendHeld)
+	l.open(1)
+}
+
+// sendHeld lets the daemon send its records. The caller holds l.mu.
+func (l *lab) sendHeld() {
+	for _, m := range l.held {
+		if l.captured != nil {
+			l.captured.messages <- m
+		}
+		for _, h := range l.hosts {
+			if l.master.Interface != syncd.Loopback && !h.deaf {
+				h.arrive(m)
+			}
+		}
+	}
+	l.held = nil
 }
 
 func (l *lab) Capture(ipvs.Daemon) (Capture, error) {

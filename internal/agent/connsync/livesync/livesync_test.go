@@ -154,6 +154,51 @@ func TestRestEndsWithARefusal(t *testing.T) {
 	})
 }
 
+// TestNudgesRestWhileTrafficFillsMessages: only the probes go on, and the last records wait no longer than otherwise.
+func TestNudgesRestWhileTrafficFillsMessages(t *testing.T) {
+	const span = 5 * time.Second
+	for name, c := range map[string]struct {
+		severalBuffers bool
+		every          time.Duration // between two nudges
+	}{
+		"one buffer":      {false, beat},
+		"several buffers": {true, nudgeEvery},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				l := newLab(t, "lo", ipvs.Sync{})
+				l.severalBuffers = c.severalBuffers
+				l.start()
+				time.Sleep(time.Millisecond) // no message coincides with a tick
+				l.do(func() { l.nudges = 0 })
+
+				for range span / (10 * time.Millisecond) {
+					l.fill()
+					time.Sleep(10 * time.Millisecond)
+				}
+				l.do(func() {
+					if want := int(span / c.every); l.nudges != want {
+						t.Errorf("%d nudges in %v, want %d", l.nudges, span, want)
+					}
+				})
+				if path := l.path("d2"); path.Broken {
+					t.Errorf("the path under traffic: %+v", path)
+				}
+
+				for offset := time.Duration(0); offset < nudgeEvery; offset += 7 * time.Millisecond {
+					time.Sleep(beat + offset)
+					l.fill()
+					time.Sleep(nudgeEvery)
+					synctest.Wait()
+					if lacks := l.lacks("d2"); lacks > 0 {
+						t.Errorf("%v after the last full message, the standby lacks %d connections", nudgeEvery, lacks)
+					}
+				}
+			})
+		})
+	}
+}
+
 // TestRestDelaysNothing: neither a planned move nor new settings wait for the next tick.
 func TestRestDelaysNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

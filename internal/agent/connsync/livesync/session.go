@@ -19,6 +19,8 @@ import (
 const (
 	// nudgeEvery is the time between two nudges while IPVS has traffic.
 	nudgeEvery = 50 * time.Millisecond
+	// fillsWithin is how long a nudge waits for the traffic to fill the next message too. The daemon holds each for 20 ms.
+	fillsWithin = 40 * time.Millisecond
 	// reachEvery is the time between two probes while a planned move waits for one.
 	reachEvery = 100 * time.Millisecond
 	// maxRest is the time between two probes of an idle director. Standbys of all releases expect one every 10 s.
@@ -37,6 +39,8 @@ type session struct {
 	alarm     quiet.Alarm // wakes run
 	urgent    atomic.Bool // asks for a probe at once
 	work      sync.WaitGroup
+
+	filled atomic.Pointer[time.Time] // when forward got the last message that no nudge had filled; nil = never
 
 	// These belong to the goroutine that calls run.
 	nudger  Nudger // nil = not open
@@ -110,8 +114,13 @@ func (s *session) run(ctx context.Context, changed func() <-chan struct{}, curre
 	}
 	var last time.Time // the beat of the previous tick
 	for s.alarm.Reset(0); s.alarm.Wait(); {
+		next, spared := quiet.UntilBeat(every), s.spared()
+		if spared > 0 {
+			next = min(spared, quiet.UntilBeat(beat))
+		}
+
 		// This comes before the checks, because it would undo a wake-up by Flush or by the end of ctx.
-		s.alarm.Reset(quiet.UntilBeat(every))
+		s.alarm.Reset(next)
 		if ctx.Err() != nil {
 			return
 		}
@@ -119,10 +128,23 @@ func (s *session) run(ctx context.Context, changed func() <-chan struct{}, curre
 			s.nudge(true, true)
 			continue
 		}
+
 		this := time.Now().Truncate(beat)
-		s.tick(ctx, !this.Equal(last))
+		if first := !this.Equal(last); first || spared <= 0 {
+			s.tick(ctx, first)
+		}
 		last = this
 	}
+}
+
+// spared returns for how much longer the daemon needs no nudge, because the traffic fills its messages. A daemon with
+// several buffers always needs them, since a full buffer says nothing about the others.
+func (s *session) spared() time.Duration {
+	filled := s.filled.Load()
+	if filled == nil || s.nudger == nil || !s.nudger.Ordered() {
+		return 0
+	}
+	return fillsWithin - time.Since(*filled)
 }
 
 // tick nudges the daemon if it may hold records. The first tick of a beat also does the chores, and sends a probe.
@@ -282,6 +304,10 @@ func (s *session) forward(c Capture) error {
 			return err
 		}
 		clients, token, nudged := syncd.WithoutEchoes(message, s.elsewhere)
+		if !nudged {
+			s.filled.Store(new(time.Now()))
+		}
+
 		clients = syncd.WithoutAbandoned(clients, s.table())
 		renewed := nudged && token != last
 		if clients == nil && !renewed {
