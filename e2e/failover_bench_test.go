@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	netlab "github.com/ipvs-ha/ipvs-ha/internal/test/lab"
 )
 
 const benchTable = `
@@ -35,7 +37,7 @@ func newContestant(name string, l *lab) *contestant {
 	l.realServer("r2", "10.9.0.22", "10.9.0.100")
 	c := &contestant{name: name, lab: l}
 	for _, n := range l.nodes {
-		n.nice = 0 // same priority as the clients; with two processors, a higher one would delay the others
+		n.nice = 0 // the hosts share their processors, so a higher priority would delay the commands
 	}
 	l.host(c.client(), "10.9.0.51")
 	l.start()
@@ -132,6 +134,7 @@ func (what event) runs(profile string, n int) int {
 // returns for b.N, alternating between the systems, after one warm-up. It prints a table for
 // docs/reference/benchmarks.md, even if a measurement fails.
 func BenchmarkFailover(b *testing.B) {
+	netlab.RealTime(b)
 	keepalived, err := exec.Command(keepalivedPath(b), "--version").CombinedOutput()
 	must(b, err)
 	version, _, _ := strings.Cut(string(keepalived), "\n")

@@ -15,7 +15,7 @@ import (
 // prints how long no director accepted packets for the first and the last IPv4 address and the last
 // IPv6 address, and compares this with the move of a single address.
 func BenchmarkManyVIPs(b *testing.B) {
-	netlab.Hurry(b, -20) // a delayed probe would look like a gap
+	netlab.RealTime(b)
 	table, first4, last4, last6 := manyTable()
 	var excluded strings.Builder // an advertisement has no room for this many addresses
 	for line := range strings.Lines(table) {

@@ -171,7 +171,7 @@ func (a *arena) suffer(what event, runs int) [][]outcome {
 // ip_vs: a server on each director answers connections to the VIP. Only one system runs at a time.
 // It prints tables for docs/reference/benchmarks.md, even if a measurement fails.
 func BenchmarkNative(b *testing.B) {
-	netlab.Hurry(b, -20) // a delayed probe would look like a gap
+	netlab.RealTime(b)
 	var gaps, idles, notes strings.Builder
 	for _, m := range matches() {
 		b.Run(m.name, func(b *testing.B) {

@@ -13,9 +13,8 @@ import (
 	"syscall"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	netlab "github.com/ipvs-ha/ipvs-ha/internal/test/lab"
 )
 
 // node is a host with an agent.
@@ -87,18 +86,7 @@ func (n *node) run() {
 		n.cmd.SysProcAttr = cmp.Or(n.cmd.SysProcAttr, &syscall.SysProcAttr{})
 		n.cmd.SysProcAttr.UseCgroupFD, n.cmd.SysProcAttr.CgroupFD = true, int(n.cgroup.Fd())
 	}
-	n.lab.net().Do(n.ns, func() error {
-		// A process inherits the attributes of the thread that starts it.
-		before, err := unix.Getpriority(unix.PRIO_PROCESS, 0)
-		if err == nil {
-			err = unix.Setpriority(unix.PRIO_PROCESS, 0, n.nice)
-		}
-		if err != nil {
-			return err
-		}
-		defer func() { _ = unix.Setpriority(unix.PRIO_PROCESS, 0, 20-before) }() // the raw system call returns no negative values
-		return n.cmd.Start()
-	})
+	n.lab.net().Do(n.ns, func() error { return netlab.StartNice(n.cmd, n.nice) })
 }
 
 // kill sends a signal to the agent, and waits until it has exited.

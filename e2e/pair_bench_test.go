@@ -50,7 +50,7 @@ type duellist struct {
 // the same time, so that other load on the machine hits all alike. It prints tables for docs/reference/benchmarks.md,
 // and fails if ipvs-ha has two owners. Its aim is a quarter of keepalived's gap after the loss of a host.
 func BenchmarkPair(b *testing.B) {
-	netlab.Hurry(b, -20) // a delayed probe would look like a gap
+	netlab.RealTime(b)
 	b.Run("host", func(b *testing.B) {
 		all := duellists(b, aPair, (*duellist).echo)
 		printIdle("idle", all)

@@ -115,7 +115,7 @@ const (
 
 // BenchmarkRollingRestart prints the clients' gap at each step of b.N rolling restarts of haproxy.
 func BenchmarkRollingRestart(b *testing.B) {
-	netlab.Hurry(b, -20) // a delayed client would look like a gap
+	netlab.RealTime(b)
 	for _, c := range []struct {
 		name         string
 		nodes        formation
@@ -149,7 +149,7 @@ func BenchmarkRollingRestart(b *testing.B) {
 // BenchmarkFailedStart prints the clients' gap when a program that follows the VIP crashes soon after its start, and cannot
 // start on the standby.
 func BenchmarkFailedStart(b *testing.B) {
-	netlab.Hurry(b, -20)
+	netlab.RealTime(b)
 	for _, group := range []string{"default", "web"} {
 		b.Run(group, func(b *testing.B) {
 			r := newRollout(b, aPair, group, "no", "{unit: haproxy.service, owner_only: true, groups: ["+group+"]}", (*rollout).followVIP)

@@ -14,9 +14,7 @@ import (
 	"os"
 	"os/exec"
 	"runtime"
-	"strconv"
 	"sync"
-	"testing"
 
 	"golang.org/x/sys/unix"
 )
@@ -153,21 +151,4 @@ func (n Network) Run(host, program string, args ...string) string {
 		n.T.Fatalf("%s on %s: %v\n%s", cmd, host, err, out)
 	}
 	return string(out)
-}
-
-// Hurry gives this process a nice value for as long as it lasts. The processes that it starts inherit it.
-func Hurry(t testing.TB, nice int) {
-	t.Helper()
-	for range 2 { // a thread may have started meanwhile
-		threads, err := os.ReadDir("/proc/self/task")
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, thread := range threads {
-			id, _ := strconv.Atoi(thread.Name())
-			if err := unix.Setpriority(unix.PRIO_PROCESS, id, nice); err != nil && !errors.Is(err, unix.ESRCH) {
-				t.Fatal(err)
-			}
-		}
-	}
 }

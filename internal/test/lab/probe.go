@@ -197,11 +197,17 @@ func (p *Probe) ask(series byte, targets ...*target) {
 //go:nosplit
 func sendAtOnce(fd int, frames [][]byte) {
 	realTime, normal := int32(1), int32(0)
+	policy, _, _ := syscall.RawSyscall(unix.SYS_SCHED_GETSCHEDULER, 0, 0, 0)
+	before := &normal
+	if policy&^unix.SCHED_RESET_ON_FORK != unix.SCHED_NORMAL { // see RealTime
+		before = &realTime
+	}
+
 	_, _, _ = syscall.RawSyscall(unix.SYS_SCHED_SETSCHEDULER, 0, unix.SCHED_FIFO, uintptr(unsafe.Pointer(&realTime)))
 	for _, frame := range frames { // a full queue drops a packet
 		_, _, _ = syscall.RawSyscall(unix.SYS_WRITE, uintptr(fd), uintptr(unsafe.Pointer(&frame[0])), uintptr(len(frame)))
 	}
-	_, _, _ = syscall.RawSyscall(unix.SYS_SCHED_SETSCHEDULER, 0, unix.SCHED_NORMAL, uintptr(unsafe.Pointer(&normal)))
+	_, _, _ = syscall.RawSyscall(unix.SYS_SCHED_SETSCHEDULER, 0, policy, uintptr(unsafe.Pointer(before)))
 }
 
 // answered returns the targets that have answered their latest request. It does not depend on when the reader runs.
