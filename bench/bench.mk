@@ -86,14 +86,17 @@ bench-packets: build guest ## instructions for each forwarded packet and each ne
 		-bench 'BenchmarkPackets/^($(if $(FENCE),alone|release|$(FENCE)(_.*)?,.*))$$/^($(or $(VIPS),.*))$$/$(PART)' \
 		-exec '$(GUEST) --boot ip_vs.conn_tab_bits=18 --timeout 600 --file $(CURDIR)/bin/ipvs-ha $(if $(OLD),--file $(call release,$(OLD))) --' ./e2e
 
-# PART: the sites droute, masq and snat, or half_open, group or idle. Without keepalived: PART=droute/new. Two loads: PART='(group|idle)'
+# PART: droute, masq, snat, half_open, group or idle. The first three have the parts brief, crowded and steady.
+# One of those without keepalived: PART=droute/brief/new. Two loads: PART='(group|idle)'
 bench-connections: override PACE = 0
+bench-connections: RUNS = 3
+bench-connections: export IPVS_HA_CONNTRACKD = $(CURDIR)/.guest/conntrackd/usr/sbin/conntrackd
 bench-connections: build guest ## instructions of a pair under steady loads, beside keepalived, and what survives its moves; takes OLD; prints a table
 	$(if $(OLD),$(MAKE) $(call release,$(OLD)))
 	$(with-keepalived) && \
-	IPVS_HA_BENCH_COMMAND='make bench-connections$(call given,PART OLD KERNEL)' IPVS_HA_BENCH_HOST="$(host)" $(with-old) \
+	IPVS_HA_BENCH_COMMAND='make bench-connections$(call given,PART RUNS OLD KERNEL)' IPVS_HA_BENCH_HOST="$(host)" IPVS_HA_RUNS=$(RUNS) $(with-old) \
 	$(on-lab) -vet=off -v -run '^$$' -bench 'BenchmarkConnections/$(PART)' -benchtime 1x -timeout 4h \
-		-exec "$(GUEST) --boot nf_conntrack.hashsize=262144 --timeout 1440 $(lab-files) \
+		-exec "$(GUEST) --boot nf_conntrack.hashsize=262144 --mem 4096 --timeout 1440 $(lab-files) --file $(CURDIR)/.guest/conntrackd \
 		$(if $(OLD),--file $(call release,$(OLD))) $(keepalived-files) --" ./e2e
 
 # PART: 10000_none, 10000_50s or 100000_50s.

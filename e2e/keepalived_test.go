@@ -132,8 +132,10 @@ func virtualServer(vip, scheduler string, delay int, check string, servers ...st
 
 // pidFiles returns the pid files of all processes of a director, that of the parent first.
 func (n *node) pidFiles() []string {
-	return []string{n.dir + "/keepalived.pid", n.dir + "/vrrp.pid", n.dir + "/checkers.pid"}
+	return []string{n.dir + "/keepalived.pid", n.dir + "/vrrp.pid", n.dir + "/checkers.pid", n.conntrackdPIDFile()}
 }
+
+func (n *node) conntrackdPIDFile() string { return n.dir + "/conntrackd.pid" }
 
 func (k keepalived) launch(n *node) {
 	k.t.Helper()

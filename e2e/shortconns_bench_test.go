@@ -20,7 +20,7 @@ import (
 )
 
 // playedServers is the number of real servers of a player. With snat, each has ports for about 64,000 connections.
-const playedServers = 4
+const playedServers = 8
 
 // playedHosts routes the clients and servers of a player to a dummy interface, so that they cost nothing.
 var playedHosts = eachNode(func(n *node) {

@@ -17,13 +17,16 @@ import (
 )
 
 const (
-	loadStep = 10 * time.Millisecond
+	loadStep       = 10 * time.Millisecond
+	stepsPerSecond = int(time.Second / loadStep)
 	// In a shorter life, the agent would send one record for the opening and the closing of a connection.
 	shortLife = 5 // steps
 	// siteHeld is the number of real connections that are opened at a time.
 	siteHeld = 40
 	// siteTimeout keeps the idle connections for longer than any run.
 	siteTimeout = 2 * time.Hour
+	// siteStart is the time after which the agents have done what they do only when they take over.
+	siteStart = 15 * time.Second
 )
 
 // The real connections of a site go to this service and server.
@@ -35,9 +38,11 @@ type site struct {
 	b       *testing.B
 	load    steadyLoad
 	player  *player
-	share   time.Duration // of the player in the time for which it sends a frame
+	shares  map[int]time.Duration // of the player in the time for which it sends a frame, by steadyLoad.short
 	active  *node
 	standby *node
+
+	translations func(*node) int // counts those that a standby has; nil = nothing copies any
 
 	held []session
 	idle []played
@@ -69,12 +74,16 @@ func newSite(b *testing.B, load steadyLoad, options ...option) *site {
 		l.serve(server)
 	}
 
-	const together = 7 // about the connections of a step
-	frames := 7        // of a connection
+	frames := 7 // of a connection
 	if load.method == "droute" {
 		frames = 4
 	}
-	return &site{lab: l, b: b, load: load, share: l.playersShare(b, load.method, together) / time.Duration(frames)}
+	s := &site{lab: l, b: b, load: load, shares: map[int]time.Duration{}}
+	for _, rate := range []int{load.short, load.later} { // now, because a fence would see the frames too
+		together := max(rate, load.halfOpen)/stepsPerSecond + 1
+		s.shares[rate] = l.playersShare(b, load.method, together) / time.Duration(frames)
+	}
+	return s
 }
 
 // releaseIPVS lets the next site unload IPVS, and leaves it no conntrack entries. The hosts may outlive their lab.
@@ -90,12 +99,17 @@ func (l *lab) releaseIPVS() {
 	}
 }
 
-// reloadIPVS drops the entries of earlier sites, which would slow down this one, and sizes the table. Each comparison reads
-// all buckets, so needless ones would make an idle pair dear, and a load look cheap beside it.
+// tableGrows reports whether each host has a hash table of its own, which the kernel enlarges as needed.
+func tableGrows() bool {
+	_, err := os.Stat("/proc/sys/net/ipv4/vs/conn_lfactor")
+	return err == nil
+}
+
+// reloadIPVS drops the entries of earlier sites, which would slow down this one, and sizes the table.
 func reloadIPVS(b *testing.B, load steadyLoad) {
-	bits := 18
-	if _, err := os.Stat("/proc/sys/net/ipv4/vs/conn_lfactor"); err != nil && load.short == 0 { // with that file, the table grows as needed
-		bits = 12
+	bits := load.bits
+	if tableGrows() {
+		bits = packagedBits
 	}
 
 	must(b, retry(patience, time.Second, func() error {
@@ -112,36 +126,14 @@ func startSite(b *testing.B, load steadyLoad, programs option) *site {
 		table += fmt.Sprintf("groups: {%s: {vips: [%s]}}\n", load.group, pairVIP)
 	}
 
+	if load.method == "snat" {
+		s.translations = (*node).tracked
+	}
+
 	s.startAll()
 	s.mustTake(table)
 	s.serveFrom(s.awaitOwners(s.group())[s.group()])
 	s.awaitPaths(s.active, "cluster")
-	return s
-}
-
-// startKeepalivedSite starts a pair of keepalived with the kernel's sync daemons. Masquerade stands for snat.
-func startKeepalivedSite(b *testing.B, load steadyLoad) *site {
-	s := newSite(b, load, keepalivedPair)
-	kind := map[string]string{"droute": "DR", "masq": "NAT", "snat": "NAT"}[load.method]
-	service := func(address netip.AddrPort, servers ...netip.AddrPort) string {
-		text := fmt.Sprintf("virtual_server %s %d {\nlb_algo rr\nlb_kind %s\nprotocol TCP\n", address.Addr(), address.Port(), kind)
-		for _, server := range servers {
-			text += fmt.Sprintf("real_server %s %d {\n}\n", server.Addr(), server.Port())
-		}
-		return text + "}\n"
-	}
-	s.keepalived.services = service(floodService, playedServersOf(load.method)...) + service(siteService, siteServer)
-
-	for _, n := range s.nodes {
-		n.ipvsadm("--set", fmt.Sprint(int(siteTimeout.Seconds())), "0", "0")
-		if load.method == "snat" {
-			s.net().Sysctl(n.ns, "net.ipv4.vs.conntrack=1")
-			s.runIn(n.ns, "nft", "table ip own { chain postrouting { type nat hook postrouting priority srcnat; ct original ip daddr "+pairVIP+" masquerade; }; }")
-		}
-	}
-
-	s.keepalived.start()
-	s.serveFrom(s.keepalived.owner())
 	return s
 }
 
@@ -155,21 +147,58 @@ func (s *site) serveFrom(owner *node) {
 
 // measure returns the cost of the site without its load, and with it.
 func (s *site) measure() (idle, busy steadyCost) {
-	const starting = 15 * time.Second // what the agents need only while they take over must not count
 	s.due = time.Now()
 	if s.load.short == 0 { // the base of a ratio has a few connections; an idle cost that is subtracted has none
 		s.hold()
 	}
-	idle = s.average(starting)
+	idle = s.average(siteStart)
 
 	s.hold()
 	s.fill()
+	return idle, s.steadyCost()
+}
+
+// steadyCost runs the load until entries expire as fast as they come, and returns its cost from then on.
+func (s *site) steadyCost() steadyCost {
 	s.loaded = true
 	s.due = time.Now()
-	busy = s.average(s.load.settling())
+	cost := s.average(s.load.settling())
 
-	s.checkWork()
-	return idle, busy
+	s.checkWork(s.load.entries(), s.load.synced())
+	return cost
+}
+
+// restingSecond opens the connections that stay open, and returns the owner's typical cost without the load.
+func (s *site) restingSecond() float64 {
+	s.due = time.Now()
+	s.hold()
+	s.fill()
+
+	s.due = time.Now()
+	s.keepUp(siteStart)
+	return s.typicalSecond()
+}
+
+// briefCost runs the load for less time than a closed connection lasts. It returns the owner's instructions for a connection.
+func (s *site) briefCost(resting float64) float64 {
+	s.loaded = true
+	s.due = time.Now()
+	s.keepUp(time.Second)
+	cost := s.typicalSecond()
+
+	s.checkWork(s.player.opened, s.player.opened)
+	return (cost - resting) / float64(s.load.short) * 1e6
+}
+
+// crowdTable adds crowdedEntries to the hash table. They belong to a further host, so that all systems have the same
+// number, whatever they copy.
+func (s *site) crowdTable() {
+	n := s.newNode("crowd", "10.9.0.19", s.prefix+"crowd")
+	s.host(n.ns, n.address)
+	s.b.Cleanup(func() { s.net().RemoveHost(n.ns) })
+
+	s.runIn(n.ns, "sh", "-c", "ipvsadm -A -t 10.9.0.100:80 -s rr; for i in 21 22; do ipvsadm -a -t 10.9.0.100:80 -r 10.9.0.$i -g; done")
+	n.fill(crowdedEntries)
 }
 
 // hold opens real connections.
@@ -200,8 +229,7 @@ func (s *site) step() {
 		return
 	}
 
-	const perSecond = int(time.Second / loadStep)
-	part := func(rate int) int { return rate*(s.steps+1)/perSecond - rate*s.steps/perSecond }
+	part := func(rate int) int { return rate*(s.steps+1)/stepsPerSecond - rate*s.steps/stepsPerSecond }
 	s.player.knock(part(s.load.halfOpen))
 	s.recent = append(s.recent, s.player.open(part(s.load.short)))
 	s.steps++
@@ -220,7 +248,7 @@ func (s *site) keepUp(span time.Duration) {
 }
 
 // checkWork fails unless the site has carried its whole load: work that is left out is cheap.
-func (s *site) checkWork() {
+func (s *site) checkWork(entries, synced int) {
 	var short []string
 	require := func(what string, has, want int) {
 		s.b.Logf("%s: %d, of which %d are required", what, has, want)
@@ -232,10 +260,10 @@ func (s *site) checkWork() {
 
 	// The last connections may still be on their way.
 	const most = 99 // %
-	require("entries of the owner", s.player.entries(s.active.kernel()), s.load.entries()*most/100)
-	require("entries of the standby", s.player.entries(s.standby.kernel()), s.load.synced()*most/100)
-	if s.load.method == "snat" && s.keepalived == nil {
-		require("translations of the standby", s.standby.tracked(), s.load.synced()*most/100)
+	require("entries of the owner", s.player.entries(s.active.kernel()), entries*most/100)
+	require("entries of the standby", s.player.entries(s.standby.kernel()), synced*most/100)
+	if s.translations != nil {
+		require("translations of the standby", s.translations(s.standby), synced*most/100)
 	}
 
 	if late := time.Since(s.due); len(short) > 0 || late > 5*time.Second {

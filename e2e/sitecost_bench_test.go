@@ -19,6 +19,9 @@ type steadyCost struct {
 	backup         float64 // the kernel's backup daemons
 }
 
+func (c steadyCost) ofStandby() float64 { return c.standby + c.backup }
+func (c steadyCost) ofOwner() float64   { return c.all - c.ofStandby() }
+
 // A siteReading has the processor times behind a steadyCost. In this guest, a nanosecond is an instruction.
 type siteReading struct {
 	at                          time.Time
@@ -40,7 +43,7 @@ func (s *site) average(settling time.Duration) steadyCost {
 
 	backup := kernelThreads(s.b, "ipvs-b:")
 	readings := []siteReading{s.read(backup)}
-	first := -1
+	first := s.lastBeforeRound(readings)
 	for time.Since(readings[0].at) < longest {
 		for range asking {
 			s.keepUp(time.Second)
@@ -51,13 +54,33 @@ func (s *site) average(settling time.Duration) steadyCost {
 		if first < 0 {
 			first = last
 		} else if last > first && readings[last].at.Sub(readings[first].at) >= shortest {
-			return s.costBetween(readings[first], readings[last])
+			cost := costBetween(readings[first], readings[last])
+			s.b.Logf("over %v: %.1f (all, the owner's agent, the standby's, the backup daemon)", readings[last].at.Sub(readings[first].at).Round(time.Second), cost)
+			return cost
 		}
 	}
 
 	s.logs()
 	s.b.Fatalf("%s has completed no two comparisons in %v", s.standby.name, longest)
 	return steadyCost{}
+}
+
+// typicalSecond returns the owner's median cost of some seconds. That leaves out comparisons and samples of the clients,
+// which fall into few of them.
+func (s *site) typicalSecond() float64 {
+	const seconds = 12
+	backup := kernelThreads(s.b, "ipvs-b:")
+
+	var costs []float64
+	for last := s.read(backup); len(costs) < seconds; {
+		s.keepUp(time.Second)
+		now := s.read(backup)
+		costs = append(costs, costBetween(last, now).ofOwner())
+		last = now
+	}
+
+	s.b.Logf("the owner's seconds: %.1f", costs)
+	return median(costs)
 }
 
 // lastBeforeRound returns the index of the last reading before the latest complete comparison, or -1. Without known
@@ -81,12 +104,10 @@ func (s *site) lastBeforeRound(readings []siteReading) int {
 	return later - 1
 }
 
-func (s *site) costBetween(from, to siteReading) steadyCost {
+func costBetween(from, to siteReading) steadyCost {
 	span := to.at.Sub(from.at)
 	rate := func(used time.Duration) float64 { return float64(used) / 1e6 / span.Seconds() }
-	cost := steadyCost{rate(to.all - from.all), rate(to.owner - from.owner), rate(to.standby - from.standby), rate(to.backup - from.backup)}
-	s.b.Logf("over %v: all %.1f, agents %.1f and %.1f", span.Round(time.Second), cost.all, cost.owner, cost.standby)
-	return cost
+	return steadyCost{rate(to.all - from.all), rate(to.owner - from.owner), rate(to.standby - from.standby), rate(to.backup - from.backup)}
 }
 
 // read counts all that the guest does, so that timers and the kernel's workers are included, and subtracts the benchmark's
@@ -94,7 +115,7 @@ func (s *site) costBetween(from, to siteReading) steadyCost {
 func (s *site) read(backup func() time.Duration) siteReading {
 	var self unix.Timespec
 	must(s.b, unix.ClockGettime(unix.CLOCK_PROCESS_CPUTIME_ID, &self))
-	own := time.Duration(self.Nano()) - s.player.spent + time.Duration(s.player.frames)*s.share
+	own := time.Duration(self.Nano()) - s.player.spent + time.Duration(s.player.frames)*s.shares[s.load.short]
 
 	return siteReading{time.Now(), busyTime(s.b) - own, s.active.processorTime(), s.standby.processorTime(), backup()}
 }

@@ -12,6 +12,15 @@ import (
 	netlab "github.com/ipvs-ha/ipvs-ha/internal/test/lab"
 )
 
+// move transfers the VIP and loses its new owner, and adds the result to the figures.
+func (s *site) move(f *figureTable, of string) {
+	s.transfer()
+	s.loseOwner()
+	if !s.b.Failed() {
+		f.add(s.b, "a transfer and a host loss", of, "all %d real and %d played connections survive", len(s.held), len(s.idle))
+	}
+}
+
 // transfer moves the VIP to the standby while the load runs.
 func (s *site) transfer() {
 	s.holdMore()
