@@ -18,12 +18,13 @@ import (
 var ofOtherNAT = one(status.hasAny(destinationNAT), accept)
 
 // answerChains correct the answers that IPVS has seen. Those to and from this host's programs must go to local.
-func (f *family) answerChains(s shape) (all []nft.Chain, local nft.Chain) {
+func (f *family) answerChains(s shape, events nft.Chain) (all []nft.Chain, local nft.Chain) {
 	e, tcp := f.ends(), transport.is(unix.IPPROTO_TCP)
-	restore := f.chain("restore-source", f.sourceFromConntrack())
+	restore := f.chain("restore-source", f.sourceFromConntrack(events))
 	restored := nft.GoTo(restore.Chain)
 	local = f.chain("local-answer", ofOtherNAT, f.snat.rules(nil, e.from, restored), forEachProtocol(f.snat.rules(nil, e.service, restored)))
 	routed := f.chain("routed-answer", ofOtherNAT,
+		acceptIf(in(f.sameService, e.from.address, e.from.port, e.service.address, e.service.port), events), // IPVS was right
 		f.snat.rules(nil, e.from, restored),
 		one(status.hasNone(sourceNAT), accept),
 		forEachProtocol(f.snat.rules(nil, e.service, fromThisHost, restored)), // the entry of a service without SNAT, or of a deleted one
@@ -50,7 +51,7 @@ func (f *family) closingChains(restore nft.Chain) []nft.Chain {
 }
 
 // sourceFromConntrack returns the rules that give an answer the address and port that its client has asked for.
-func (f *family) sourceFromConntrack() []rule {
+func (f *family) sourceFromConntrack(events nft.Chain) []rule {
 	const ipChecksum, tcpChecksum, inTransportChecksum = 10, 16, unix.NFT_PAYLOAD_L4CSUM_PSEUDOHDR
 	write := func(value field, to expr.Payload) rule {
 		to.OperationType, to.SourceRegister, to.Len = expr.PayloadWrite, nft.Register, value.size
@@ -63,7 +64,7 @@ func (f *family) sourceFromConntrack() []rule {
 	}
 	return []rule{
 		join(transport.is(unix.IPPROTO_TCP), write(service.address, address),
-			write(service.port, expr.Payload{Base: expr.PayloadBaseTransportHeader, CsumType: expr.CsumTypeInet, CsumOffset: tcpChecksum}), accept),
+			write(service.port, expr.Payload{Base: expr.PayloadBaseTransportHeader, CsumType: expr.CsumTypeInet, CsumOffset: tcpChecksum}), nft.GoTo(events.Chain)),
 		// Only the flag spares a datagram that has no checksum.
 		join(transport.is(unix.IPPROTO_UDP), write(service.address, address),
 			write(service.port, expr.Payload{Base: expr.PayloadBaseTransportHeader, CsumType: nft.NoChecksum, CsumFlags: inTransportChecksum})),

@@ -39,9 +39,9 @@ func (f *family) chains(s shape, a allowance, own Share) (all []nft.Chain) {
 		all = append(all, f.untrackChains()...)
 	}
 	if s.has(f.snat) {
-		admit := f.admitChain(a)
-		answers, local := f.answerChains(s)
-		all = slices.Concat(all, []nft.Chain{admit}, answers, f.natChains(own), f.guardChains(admit, local), f.checkChains(admit), f.ownServerChains(local))
+		admit, events := f.admitChain(a), f.eventChain()
+		answers, local := f.answerChains(s, events)
+		all = slices.Concat(all, []nft.Chain{admit, events}, answers, f.natChains(own), f.guardChains(admit, local), f.checkChains(admit, events), f.ownServerChains(local))
 	}
 	return f.matchable(all, s)
 }
@@ -171,7 +171,7 @@ func (f *family) forgottenChain() nft.Chain {
 
 // checkChains stop packets about which IPVS and conntrack disagree, because one of them has lost a connection. The
 // source port of an entry may belong to another client on any other server than the one that the entry names.
-func (f *family) checkChains(admit nft.Chain) []nft.Chain {
+func (f *family) checkChains(admit, events nft.Chain) []nft.Chain {
 	e := f.ends()
 	begins := status.hasNone(confirmed)
 	unmatched := f.chain("unmatched",
@@ -185,9 +185,9 @@ func (f *family) checkChains(admit nft.Chain) []nft.Chain {
 	)
 	ofService := forEachProtocol(f.snat.rules(isRequest, e.service, nft.GoTo(unmatched.Chain)))
 	compare := f.chain("compare",
-		forEachProtocol(one(in(f.samePort, e.to.address, e.to.port, e.server.address, e.server.port), accept)),
+		acceptIf(in(f.samePort, e.to.address, e.to.port, e.server.address, e.server.port), events),
 		forEachProtocol(one(in(f.samePort, e.to.address, e.to.port, e.to.address, e.to.port), isRequest, nft.GoTo(unmatched.Chain))), // its server may be in a list too
-		one(in(f.sameHost, e.service.address, e.to.address, e.server.address), accept),
+		acceptIf(in(f.sameHost, e.service.address, e.to.address, e.server.address), events),
 		ofService,
 	)
 	return []nft.Chain{

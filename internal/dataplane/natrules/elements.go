@@ -54,12 +54,25 @@ func (w *writer) follow(t ipvs.Table) {
 		w.exempt.Follow(t, touch)
 	}
 
-	// These depend on pairs of services, and do not count towards the limit. They are a part of those in f.snat.
+	// These do not count towards the limit, because each repeats one of those in f.snat.
 	for _, e := range w.shared {
 		w.touched[e] = false
 	}
 	if w.shared = nil; t.UsesSNAT() {
-		sharedElements(w.fitting(), func(e element) { w.touched[e], w.shared = true, append(w.shared, e) })
+		add := func(e element) { w.touched[e], w.shared = true, append(w.shared, e) }
+		fitting := w.fitting()
+		sharedElements(fitting, add)
+		sameServiceElements(fitting, add)
+	}
+}
+
+// sameServiceElements gives add the elements of family.sameService.
+func sameServiceElements(t ipvs.Table, add func(element)) {
+	for s := range t.Services() {
+		if k := s.Key; !s.SNAT.IsZero() && !k.IsList() {
+			key := address(k.Addr) + port(k.Port)
+			add(element{place: place{familyOf(k.Family).sameService, key + key}})
+		}
 	}
 }
 
