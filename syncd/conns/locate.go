@@ -40,7 +40,7 @@ func (w *walk) locate() (table uint64, err error) {
 	var thread uint64
 	peek := func(address uint64) (word uint64, readable bool) {
 		c := cursor{Table: address}
-		err = errors.Join(err, w.run(w.peek, &c, nil))
+		err = errors.Join(err, w.run(w.peek, &c, nil, nil))
 		thread = c.Own
 		return c.Node, c.Failed == 0
 	}

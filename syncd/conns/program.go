@@ -12,13 +12,22 @@ import (
 // thread cannot be preempted during a run, so a run must be short. The kernel's verifier refuses 4,096.
 const steps = 1024
 
-// A cursor is the beginning of the map's only value, which the program and its caller share. The slots
-// follow it.
+// maxWindow is how many buckets the program of [headsInstructions] copies at most. They fit into the slots.
+const maxWindow = 1 << 15
+
+// The map's only value, which the programs and their caller share, has a cursor, the numbers of the buckets to visit, and the
+// slots. These are their offsets.
+const (
+	bucketsAt = int(unsafe.Sizeof(cursor{}))
+	slotsAt   = bucketsAt + 4*steps
+)
+
+// A cursor says where a program begins, and where it has stopped.
 type cursor struct {
-	Bucket uint32 // the next bucket, from 0 to Size; the caller sets it
+	Bucket uint32 // index of the next bucket to visit, from 0 to Size; the caller sets it
 	Filled uint32 // number of slots with an entry
 	Whole  uint32 // of those, the number from buckets before the last one
-	Size   uint32 // number of buckets of the hash table; the caller sets it
+	Size   uint32 // number of buckets to visit; the caller sets it
 	Node   uint64 // address of the next entry in the last bucket; 0 = that bucket is done
 	Now    uint64 // jiffies
 	Table  uint64 // address of the hash table; the caller sets it
@@ -29,7 +38,26 @@ type cursor struct {
 // stride returns the size of a slot in bytes. A slot holds an entry and the data of its persistence engine.
 func (l *layout) stride() int { return (l.size + maxData + 7) &^ 7 }
 
-// instructions returns the program. It copies the entries of the calling thread's network namespace into
+// headsInstructions returns a program that copies Size buckets to the slots, from the address in the cursor's Table. A bucket is
+// the address of its first entry, or 0. That costs a tenth of a visit, so the caller picks the buckets that are worth one.
+func headsInstructions(slots *ebpf.Map) asm.Instructions {
+	var c cursor
+	return asm.Instructions{
+		asm.LoadMapValue(asm.R6, slots.FD(), 0),
+		asm.LoadMem(asm.R2, asm.R6, int16(unsafe.Offsetof(c.Size)), asm.Word),
+		asm.JGT.Imm(asm.R2, maxWindow, "end"),
+		asm.LSh.Imm(asm.R2, 3),
+		asm.Mov.Reg(asm.R1, asm.R6),
+		asm.Add.Imm(asm.R1, int32(slotsAt)),
+		asm.LoadMem(asm.R3, asm.R6, int16(unsafe.Offsetof(c.Table)), asm.DWord),
+		asm.FnProbeReadKernel.Call(),
+		asm.StoreMem(asm.R6, int16(unsafe.Offsetof(c.Failed)), asm.R0, asm.DWord),
+		asm.Mov.Imm(asm.R0, 0).WithSymbol("end"),
+		asm.Return(),
+	}
+}
+
+// instructions returns the program that visits buckets. It copies the entries of the calling thread's network namespace into
 // the slots, starting at the cursor's bucket.
 //
 // All variables but the step counter are in the map. The verifier follows each step, and would see a
@@ -80,7 +108,7 @@ func (l *layout) instructions(slots *ebpf.Map) asm.Instructions {
 			asm.LoadMem(asm.R3, value, node, asm.DWord).WithSymbol("step"),
 			asm.JNE.Imm(asm.R3, 0, "entry"),
 
-			// Continue with the next bucket, whose address is table + 8*bucket.
+			// Continue with the next bucket, whose address is table + 8*buckets[bucket].
 			asm.LoadMem(asm.R3, value, bucket, asm.Word),
 			asm.LoadMem(asm.R1, value, size, asm.Word),
 			asm.JGE.Reg(asm.R3, asm.R1, "end"),
@@ -89,6 +117,10 @@ func (l *layout) instructions(slots *ebpf.Map) asm.Instructions {
 			asm.StoreMem(value, bucket, asm.R1, asm.Word),
 			asm.LoadMem(asm.R1, value, filled, asm.Word),
 			asm.StoreMem(value, whole, asm.R1, asm.Word),
+			asm.And.Imm(asm.R3, steps-1),
+			asm.LSh.Imm(asm.R3, 2),
+			asm.Add.Reg(asm.R3, value),
+			asm.LoadMem(asm.R3, asm.R3, int16(bucketsAt), asm.Word),
 			asm.LSh.Imm(asm.R3, 3),
 			asm.LoadMem(asm.R1, value, table, asm.DWord),
 			asm.Add.Reg(asm.R3, asm.R1),
@@ -101,7 +133,7 @@ func (l *layout) instructions(slots *ebpf.Map) asm.Instructions {
 			asm.LoadMem(slot, value, filled, asm.Word).WithSymbol("entry"),
 			asm.And.Imm(slot, steps-1),
 			asm.Mul.Imm(slot, int32(l.stride())),
-			asm.Add.Imm(slot, int32(unsafe.Sizeof(c))),
+			asm.Add.Imm(slot, int32(slotsAt)),
 			asm.Add.Reg(slot, value),
 			asm.Mov.Reg(asm.R1, slot),
 			asm.Mov.Imm(asm.R2, int32(l.size)),

@@ -9,6 +9,7 @@ import (
 	"io"
 	"io/fs"
 	"math"
+	"os"
 	"runtime"
 	"strconv"
 	"strings"
@@ -69,7 +70,11 @@ func readList(ctx context.Context, net fs.FS, name string, limit time.Duration, 
 		lines.Reset()
 		from := listReaders.Get().(*bufio.Reader)
 		defer listReaders.Put(from)
-		from.Reset(&patient{ctx, f, limit})
+		var list io.Reader = f
+		if rescans := limit != unlimited; rescans {
+			list = &pages{Reader: f}
+		}
+		from.Reset(&patient{ctx, list, limit})
 		for {
 			room := int64(maxBuffered - bytes.MinRead - lines.Len()) // ReadFrom doubles a buffer that is fuller
 			if n, err := lines.ReadFrom(io.LimitReader(from, room)); err != nil || n < room {
@@ -117,6 +122,25 @@ func readList(ctx context.Context, net fs.FS, name string, limit time.Duration, 
 			return nil, fmt.Errorf("the kernel's list of connections is incomplete: %w: %w", doubt, ctx.Err())
 		}
 	}
+}
+
+// pages reads a list of a kernel before Linux 6.14, which passes all earlier buckets again for each read. A page that has room
+// for another line is the last, so pages spares the read that would pass the whole table only to report the end.
+type pages struct {
+	io.Reader
+	ended bool
+}
+
+// Read needs room for a page.
+func (p *pages) Read(b []byte) (int, error) {
+	const longestLine = 512 // with IPv6, and the data of a persistence engine
+	if p.ended {
+		return 0, io.EOF
+	}
+
+	n, err := p.Reader.Read(b)
+	p.ended = n < min(len(b), os.Getpagesize())-longestLine
+	return n, err
 }
 
 // A census is what the kernel says about its connection table without listing it.

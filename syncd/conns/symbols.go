@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"strconv"
 
@@ -18,20 +19,36 @@ var (
 	errHidden     = errors.New("/proc/kallsyms hides the kernel's addresses; this needs CAP_SYSLOG, and the sysctl kernel.kptr_restrict at 0 or 1")
 	errPrivileges = errors.New("the process needs CAP_BPF and CAP_PERFMON")
 	errTypes      = errors.New("the kernel does not describe the types of the ip_vs module; this needs CONFIG_DEBUG_INFO_BTF_MODULES")
+	errLockdown   = errors.New("the kernel's lockdown mode confidentiality keeps BPF programs from reading its memory")
 )
 
 // obstacle returns what would keep the BPF program from loading, as far as that is known without the cost of trying.
 func obstacle() error {
-	exists := func(name string) bool { _, err := os.Stat(name); return err == nil }
 	may := host.OwnCapabilities().Has
-	restricted, _ := os.ReadFile("/proc/sys/kernel/kptr_restrict")
+	inKernel := kernelsObstacle(os.DirFS("/"))
 	switch {
-	case !exists("/sys/kernel/btf/vmlinux"), exists("/sys/module/ip_vs/initstate") && !exists("/sys/kernel/btf/ip_vs"):
-		return errTypes
+	case inKernel != nil:
+		return inKernel
 	case !may(unix.CAP_SYS_ADMIN) && !(may(unix.CAP_BPF) && may(unix.CAP_PERFMON)):
 		return errPrivileges
-	case !may(unix.CAP_SYSLOG), bytes.HasPrefix(restricted, []byte("2")):
+	case !may(unix.CAP_SYSLOG):
 		return errHidden
+	}
+	return nil
+}
+
+// kernelsObstacle returns the obstacle that no capability removes. root has the host's files.
+func kernelsObstacle(root fs.FS) error {
+	exists := func(name string) bool { _, err := fs.Stat(root, name); return err == nil }
+	restricted, _ := fs.ReadFile(root, "proc/sys/kernel/kptr_restrict")
+	lockdown, _ := fs.ReadFile(root, "sys/kernel/security/lockdown")
+	switch {
+	case !exists("sys/kernel/btf/vmlinux"), exists("sys/module/ip_vs/initstate") && !exists("sys/kernel/btf/ip_vs"):
+		return errTypes
+	case bytes.HasPrefix(restricted, []byte("2")):
+		return errHidden
+	case bytes.Contains(lockdown, []byte("[confidentiality]")):
+		return errLockdown
 	}
 	return nil
 }

@@ -34,6 +34,13 @@ const quickly = 100 * time.Millisecond
 // 20,000 connections.
 const patience = 500 * time.Millisecond
 
+// unlimited is the time that later kernels may spend.
+const unlimited = time.Duration(math.MaxInt64)
+
+// Before Linux 6.14, each page of the list costs a pass over the buckets. With manyBuckets, a list of more than twoPages
+// entries therefore costs an idle director too much.
+const manyBuckets, twoPages = 1 << 15, 100
+
 var errSetting = errors.New("the setting sync.reader is proc")
 
 // A Table reads the connection table of this host's kernel. It is safe for concurrent use.
@@ -44,7 +51,7 @@ type Table struct {
 	source   Source
 	services func() ipvs.Table
 	quick    bool                   // the kernel lists any number of connections quickly
-	large    atomic.Bool            // the kernel exceeded the limit "quickly"
+	large    atomic.Bool            // the list has been too slow, or too long for its buckets
 	cost     atomic.Int64           // CPU time of the last complete read, in nanoseconds
 	owners   atomic.Pointer[owners] // of the last table
 	used     atomic.Pointer[usage]  // by the last read; nil = there was none
@@ -68,7 +75,7 @@ type usage struct {
 // NewTable returns a Reader of this host's connection table. services returns the virtual service table,
 // which supplies what /proc leaves out: forwarding methods, firewall marks, and template timeouts.
 func NewTable(source Source, services func() ipvs.Table) *Table {
-	return &Table{source: source, services: services, quick: host.Linux().AtLeast(6, 14)}
+	return &Table{source: source, services: services, quick: listsQuickly(host.Linux())}
 }
 
 // Observe gives t the services that the kernel must have now, which lack the destinations that health checks have removed.
@@ -94,12 +101,13 @@ func (t *Table) read(ctx context.Context, binds bool, each func(*Connection) err
 	return err
 }
 
-// Cost returns the CPU time of the last complete read, or 0 before the first one. While the BPF program is being
-// loaded, it is an hour.
+// Cost returns the CPU time of the last complete read, or 0 before the first one. While a read would wait for the BPF
+// program to load, it is an hour.
 func (t *Table) Cost() time.Duration {
 	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.loading != nil {
+	loading := t.loading != nil
+	t.mu.Unlock()
+	if loading && !t.triesList(t.doubtful()) {
 		return time.Hour
 	}
 	return time.Duration(t.cost.Load())
@@ -109,11 +117,18 @@ func (t *Table) each(ctx context.Context, binds bool, each func(*Connection) err
 	doubtful := t.doubtful()
 	if t.quick && !doubtful {
 		t.used.Store(&usage{name: "proc"})
-		return t.list(ctx, binds, math.MaxInt64, each)
+		return t.list(ctx, binds, unlimited, each)
 	}
-	if t.source == Auto && !doubtful && !t.large.Load() {
+	if t.triesList(doubtful) {
 		t.used.Store(&usage{"proc", obstacle()})
-		err := t.list(ctx, binds, quickly, each)
+		entries := 0
+		err := t.list(ctx, binds, quickly, func(c *Connection) error { entries++; return each(c) })
+		if compares := binds; compares && entries > twoPages && loadedBuckets() >= manyBuckets {
+			// The list serves until the program is ready, because a planned move cannot wait for that.
+			if loading, _ := t.beginLoading(); loading == nil {
+				t.large.Store(true)
+			}
+		}
 		if !errors.Is(err, ErrTooLarge) {
 			return err
 		}
@@ -129,13 +144,18 @@ func (t *Table) each(ctx context.Context, binds bool, each func(*Connection) err
 	}
 	t.used.Store(&usage{"proc", why})
 	if t.quick {
-		return t.list(ctx, binds, math.MaxInt64, each)
+		return t.list(ctx, binds, unlimited, each)
 	}
 	err := t.list(ctx, binds, patience, each)
 	if errors.Is(err, ErrTooLarge) {
 		return fmt.Errorf("%w, and a BPF program cannot read it: %w", err, why)
 	}
 	return err
+}
+
+// triesList reports whether a kernel before Linux 6.14 is first asked for its list.
+func (t *Table) triesList(doubtful bool) bool {
+	return t.source == Auto && !doubtful && !t.large.Load()
 }
 
 // currentOwners returns the owners of the newest table.
@@ -237,8 +257,7 @@ func (t *Table) Close() error {
 	return t.walk.close()
 }
 
-// choose returns the walk, or why the table must be read from /proc. It tries to load the program only
-// once each time the ip_vs module is loaded.
+// choose returns the walk, or why the table must be read from /proc.
 func (t *Table) choose(ctx context.Context) (*walk, error) {
 	if t.quick && !t.doubtful() {
 		return nil, nil
@@ -246,17 +265,10 @@ func (t *Table) choose(ctx context.Context) (*walk, error) {
 	if t.source == Proc {
 		return nil, errSetting
 	}
-	module, err := os.Stat("/sys/module/ip_vs")
+	loading, err := t.beginLoading()
 	if err != nil {
 		return nil, err
 	}
-	t.mu.Lock()
-	if t.loading == nil && (t.module == nil || !os.SameFile(t.module, module)) {
-		t.loading = make(chan struct{})
-		go t.load(module)
-	}
-	loading := t.loading
-	t.mu.Unlock()
 	if loading != nil {
 		select {
 		case <-loading:
@@ -273,6 +285,23 @@ func (t *Table) choose(ctx context.Context) (*walk, error) {
 		return nil, err
 	}
 	return t.walk, nil
+}
+
+// beginLoading tries to load the program only once each time the ip_vs module is loaded. It returns a channel that is closed when
+// that attempt ends, or nil if it has ended.
+func (t *Table) beginLoading() (<-chan struct{}, error) {
+	module, err := os.Stat("/sys/module/ip_vs")
+	if err != nil {
+		return nil, err
+	}
+
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.loading == nil && (t.module == nil || !os.SameFile(t.module, module)) {
+		t.loading = make(chan struct{})
+		go t.load(module)
+	}
+	return t.loading, nil
 }
 
 // load loads the BPF program. That takes a while, but its thread keeps the priority of the others. The

@@ -14,6 +14,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 	"unsafe"
 
 	"github.com/google/go-cmp/cmp"
@@ -262,6 +263,7 @@ func TestKernelUnprivileged(t *testing.T) {
 	if err := unix.Unmount(types, 0); err != nil {
 		t.Fatal(err)
 	}
+	checkManyBuckets(t, small)
 	n := 0
 	for size := large; err == nil && size <= 8*large; size *= 2 { // the limit is in CPU time
 		teach(t, d, many(size))
@@ -270,6 +272,44 @@ func TestKernelUnprivileged(t *testing.T) {
 	if !errors.Is(err, conns.ErrTooLarge) || !strings.Contains(err.Error(), "sync.reader") {
 		t.Errorf("%d connections, %v", n, err)
 	}
+}
+
+// checkManyBuckets pretends that the kernel's hash table is an installed one. A Table must then leave /proc once its program is loaded,
+// and without the privileges for that, still read all entries.
+func checkManyBuckets(t *testing.T, entries int) {
+	const parameters = "/sys/module/ip_vs/parameters"
+	if err := unix.Mount("empty", parameters, "tmpfs", 0, ""); err != nil {
+		t.Fatal(err)
+	}
+	defer unix.Unmount(parameters, 0)
+	if err := os.WriteFile(parameters+"/conn_tab_bits", fmt.Appendln(nil, conns.TableBits), 0o444); err != nil {
+		t.Fatal(err)
+	}
+
+	endsWith := func(reader string) {
+		table := conns.NewTable(conns.Auto, func() ipvs.Table { return ipvs.Table{} })
+		defer table.Close()
+		reads := func(want string) {
+			t.Helper()
+			n := len(read(t, table))
+			if used, why := table.Used(); n != entries || used != want {
+				t.Errorf("%d connections from %s (%v), want %d from %s", n, used, why, entries, want)
+			}
+		}
+
+		reads("proc")
+		if table.Cost() == time.Hour {
+			t.Error("a planned move would not read the table while the program loads")
+		}
+
+		if source, _ := table.Source(); source == "bpf" { // this waits for the program
+			table.NarrowWindow()
+		}
+		reads("proc")
+		reads(reader)
+	}
+	endsWith("bpf")
+	drop(t, func() { endsWith("proc") }, unix.CAP_BPF, unix.CAP_SYS_ADMIN)
 }
 
 // drop calls f without some capabilities of this process.

@@ -1,6 +1,7 @@
 package conns
 
 import (
+	"bytes"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -8,6 +9,7 @@ import (
 	"io"
 	"net/netip"
 	"os"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"unsafe"
@@ -26,10 +28,13 @@ type walk struct {
 	variable uint64        // address of the pointer to the hash table; 0 = the kernel does not list it
 	table    atomic.Uint64 // address of the hash table; 0 = not known yet
 	buckets  uint32
-	second   uint64 // in jiffies
+	window   uint32    // how many buckets one run of heads copies
+	second   uint64    // in jiffies
+	buffers  sync.Pool // of *[]byte, each with room for the slots
 
 	mu      sync.Mutex // held while the program runs and its results are read
 	program *ebpf.Program
+	heads   *ebpf.Program // copies buckets, to find those with entries
 	peek    *ebpf.Program // reads one word, to find the hash table
 	slots   *ebpf.Map
 	memory  *ebpf.Memory // of slots
@@ -52,6 +57,7 @@ func newWalk() (_ *walk, err error) {
 	if w.buckets, w.second, err = dimensions(); err != nil {
 		return nil, err
 	}
+	w.window = min(w.buckets, maxWindow)
 	defer func() {
 		if err == nil {
 			return
@@ -64,7 +70,7 @@ func newWalk() (_ *walk, err error) {
 	bpfload.RaiseLimit()
 	w.slots, err = ebpf.NewMap(&ebpf.MapSpec{
 		Name: "connections", Type: ebpf.Array, KeySize: 4, MaxEntries: 1, Flags: unix.BPF_F_MMAPABLE,
-		ValueSize: uint32(int(unsafe.Sizeof(cursor{})) + steps*l.stride()),
+		ValueSize: uint32(slotsAt + steps*l.stride()),
 	})
 	if err != nil {
 		return nil, fmt.Errorf("create a BPF map: %w", err)
@@ -78,6 +84,9 @@ func newWalk() (_ *walk, err error) {
 		return ebpf.NewProgram(&ebpf.ProgramSpec{Name: "connections", Type: ebpf.RawTracepoint, Instructions: instructions, License: "GPL"})
 	}
 	if w.peek, err = load(peekInstructions(w.slots)); err == nil {
+		w.heads, err = load(headsInstructions(w.slots))
+	}
+	if err == nil {
 		w.program, err = load(l.instructions(w.slots))
 	}
 	if err != nil {
@@ -89,7 +98,7 @@ func newWalk() (_ *walk, err error) {
 func (w *walk) close() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return errors.Join(w.program.Close(), w.peek.Close(), w.slots.Close())
+	return errors.Join(w.program.Close(), w.heads.Close(), w.peek.Close(), w.slots.Close())
 }
 
 // each calls each for all entries in the network namespace of the calling thread.
@@ -100,19 +109,78 @@ func (w *walk) each(ctx context.Context, each func(*Connection) error) error {
 	} else if table == 0 {
 		return nil
 	}
-	c := cursor{Table: table, Size: w.buckets}
+
+	slots, _ := w.buffers.Get().(*[]byte)
+	if slots == nil {
+		slots = new(make([]byte, steps*w.layout.stride()))
+	}
+	defer w.buffers.Put(slots)
+
+	var used []uint32
+	for first := uint32(0); first < w.buckets; first += w.window {
+		if used, err = w.usedBuckets(used[:0], table, first, *slots); err != nil {
+			return fmt.Errorf("read the kernel's hash table: %w", err)
+		}
+		if err := w.visit(ctx, table, used, *slots, each); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// usedBuckets appends the numbers of the buckets that have entries, in the window that begins with first. It overwrites slots.
+func (w *walk) usedBuckets(used []uint32, table uint64, first uint32, slots []byte) ([]uint32, error) {
+	c := cursor{Table: table + 8*uint64(first), Size: w.window}
+	heads := slots[:8*c.Size]
+	if err := w.run(w.heads, &c, nil, func() []byte { return heads }); err != nil {
+		return nil, err
+	}
+	if c.Failed != 0 {
+		return nil, errors.New("its memory is not readable")
+	}
+
+	// The smallest table has 256 buckets, so all groups are whole.
+	var empty [8 * 64]byte
+	bucket := first
+	for group := range slices.Chunk(heads, len(empty)) {
+		if !bytes.Equal(group, empty[:]) {
+			for at := 0; at < len(group); at += 8 {
+				if binary.NativeEndian.Uint64(group[at:]) != 0 {
+					used = append(used, bucket+uint32(at/8))
+				}
+			}
+		}
+		bucket += uint32(len(empty) / 8)
+	}
+	return used, nil
+}
+
+// visit calls each for the entries of the buckets with these numbers. It overwrites slots.
+func (w *walk) visit(ctx context.Context, table uint64, buckets []uint32, slots []byte, each func(*Connection) error) error {
 	var entry Connection
-	slots := make([]byte, steps*w.layout.stride())
-	for done := false; !done; done = c.Bucket == c.Size {
+	stride := w.layout.stride()
+	for len(buckets) > 0 {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		n, err := w.next(&c, slots)
-		if err != nil {
+
+		c := cursor{Table: table, Size: uint32(min(len(buckets), steps))}
+		if err := w.run(w.program, &c, buckets[:c.Size], func() []byte { return slots[:int(c.Filled)*stride] }); err != nil {
 			return fmt.Errorf("walk through the kernel's connections: %w", err)
 		}
-		for i := range n {
-			w.layout.read(&entry, slots[i*w.layout.stride():], c.Now, w.second)
+
+		// After a stop within a bucket, the next run begins with that bucket again, because its entries may be gone by then.
+		if c.Node != 0 {
+			c.Bucket, c.Filled = c.Bucket-1, c.Whole
+		}
+		if c.Bucket == 0 {
+			return fmt.Errorf("%w: a bucket has more than %d connections; enlarge the hash table, see docs/reference/connections.md#the-hash-table",
+				ErrTooLarge, steps-1)
+		}
+		buckets = buckets[c.Bucket:]
+
+		for slot := range slices.Chunk(slots[:int(c.Filled)*stride], stride) {
+			w.layout.read(&entry, slot, c.Now, w.second)
 			if err := each(&entry); err != nil {
 				return err
 			}
@@ -169,46 +237,30 @@ func (w *walk) verify(ctx context.Context) (bool, error) {
 	return true, nil
 }
 
-// next fills slots with the entries of the next buckets, and returns how many there are.
-func (w *walk) next(c *cursor, slots []byte) (int, error) {
-	first := c.Bucket
-	*c = cursor{Bucket: first, Table: c.Table, Size: c.Size}
-	if err := w.run(w.program, c, slots); err != nil {
-		return 0, err
-	}
-	if c.Node == 0 {
-		return int(c.Filled), nil
-	}
-	// The next run begins with the last bucket again, because its entries may be gone by then.
-	c.Bucket--
-	if c.Bucket == first {
-		return 0, fmt.Errorf("%w: a bucket has more than %d connections; set conn_tab_bits=20 for the ip_vs module", ErrTooLarge, steps-1)
-	}
-	return int(c.Whole), nil
-}
-
-// run runs a program once. If slots is not nil, it gets the filled ones.
-func (w *walk) run(program *ebpf.Program, c *cursor, slots []byte) error {
+// run runs a program once, for the buckets with these numbers. It then calls result, which may be nil, and fills what that
+// returns from the slots.
+func (w *walk) run(program *ebpf.Program, c *cursor, buckets []uint32, result func() []byte) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	head := make([]byte, unsafe.Sizeof(*c))
-	_, err := binary.Encode(head, binary.NativeEndian, c)
-	if err != nil {
-		return err
-	}
+
+	head := unsafe.Slice((*byte)(unsafe.Pointer(c)), bucketsAt)
 	if _, err := w.memory.WriteAt(head, 0); err != nil {
 		return err
 	}
+	if len(buckets) > 0 {
+		if _, err := w.memory.WriteAt(unsafe.Slice((*byte)(unsafe.Pointer(&buckets[0])), 4*len(buckets)), int64(bucketsAt)); err != nil {
+			return err
+		}
+	}
+
 	if _, err := program.Run(&ebpf.RunOptions{}); err != nil {
 		return err
 	}
-	if _, err := w.memory.ReadAt(head, 0); err != nil {
+
+	if _, err := w.memory.ReadAt(head, 0); err != nil || result == nil {
 		return err
 	}
-	if _, err := binary.Decode(head, binary.NativeEndian, c); err != nil || slots == nil {
-		return err
-	}
-	_, err = w.memory.ReadAt(slots[:int(c.Filled)*w.layout.stride()], int64(len(head)))
+	_, err := w.memory.ReadAt(result(), int64(slotsAt))
 	return err
 }
 
