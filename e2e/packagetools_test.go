@@ -21,9 +21,20 @@ func TestPackageWithRealTools(t *testing.T) {
 			t.Errorf("%s does not say %q:\n%s", command, want, out)
 		}
 	}
-	n.sh(install + " && ipvs-ha setup --others none && systemctl start ipvs-ha && ipvs-ha vip add 10.9.0.100")
+	const options = "/etc/modprobe.d/+ipvs-ha.conf"
+	n.sh(install + " && [ -e " + options + " ] && ipvs-ha setup --others none && rm " + options)
+	n.sh("systemctl start ipvs-ha && [ -e " + options + " ] && ipvs-ha vip add 10.9.0.100")
 	l.newProbe("10.9.0.100").awaitOwner(l, "")
 	running := n.sh(pid)
+
+	// On an old kernel, the unit's capabilities decide.
+	const onOldKernel = `unshare --mount sh -ec 'mount -t tmpfs none /sys/kernel; mkdir -p /sys/kernel/btf/vmlinux /sys/kernel/btf/ip_vs
+		setarch --uname-2.6 ipvs-ha setup --module-only'`
+	const dropIn = "/run/systemd/system/ipvs-ha.service.d"
+	n.sh("mkdir " + dropIn + ` && printf '[Service]\nAmbientCapabilities=~CAP_BPF\n' >` + dropIn + "/less.conf && systemctl daemon-reload")
+	says(onOldKernel, "deleted "+options)
+	n.sh("rm -r " + dropIn + " && systemctl daemon-reload")
+	says(onOldKernel, "wrote "+options)
 
 	n.sh(`printf '#!/bin/sh\nexit 101\n' >/usr/sbin/policy-rc.d && chmod +x /usr/sbin/policy-rc.d`)
 	says(install, "The old version of the agent still runs")
@@ -32,7 +43,7 @@ func TestPackageWithRealTools(t *testing.T) {
 	says("cat /proc/net/fib_trie", "10.9.0.100")
 	n.mustSay(running, pid)
 
-	n.sh("rm /usr/sbin/policy-rc.d && " + install + " && apt-get remove -y ipvs-ha")
+	n.sh("rm /usr/sbin/policy-rc.d && " + install + " && apt-get remove -y ipvs-ha && [ ! -e " + options + " ]")
 	n.mustSay("0", pid)
 	n.sh(install + " && systemctl is-active ipvs-ha")
 	l.newProbe("10.9.0.100").awaitOwner(l, "")

@@ -31,7 +31,8 @@ func TestUnitOfTheAgent(t *testing.T) {
 		n.config += "track: [{file: " + marker.Name() + "}]\n"
 		n.configure()
 		c.run("cp", n.binary(), n.dir+".program") // the unit hides home directories
-		own := strings.NewReplacer("/usr/bin/ipvs-ha", n.dir+".program", "/etc/ipvs-ha/config.yaml", n.dir+".yaml", "User=ipvs-ha", "", "Group=ipvs-ha", "")
+		own := strings.NewReplacer("/usr/bin/ipvs-ha", n.dir+".program", "/etc/ipvs-ha/config.yaml", n.dir+".yaml", "User=ipvs-ha", "", "Group=ipvs-ha", "",
+			"ExecStartPre=", "#") // that step is outside the sandbox, and would write to this machine's /etc
 
 		m := n.startManager()
 		// The manager has mounts of its own. For root, a sandbox takes its empty files from the system's manager.

@@ -22,6 +22,7 @@ func TestServiceFromHome(t *testing.T) {
 		t.Logf("setup %s:\n%s", flags, n.sh("cat /tmp/out"))
 	}
 	setup("--others none", "7")
+	n.sh("grep conn_tab_bits /etc/modprobe.d/+ipvs-ha.conf")
 	setup("--others none", "0")
 	n.sh("systemctl enable --now ipvs-ha && ipvs-ha vip add 10.9.0.100")
 	l.newProbe("10.9.0.100").awaitOwner(l, "")

@@ -210,6 +210,7 @@ func TestSetupMistakes(t *testing.T) {
 		{"--others none --secret-file -" + secret, "mutually exclusive"},
 		{"--others none --secret-file=", "is empty; leave it out"},
 		{"--service-only", "--config has no effect with --service-only"},
+		{"--module-only --service-only", "has no effect with --module-only"},
 		{"--witness --others none", "--witness needs --join"},
 		{"--witness --vip lo --join 127.0.0.1,10.9.0.12 --cluster lb" + secret, "a witness takes no virtual addresses"},
 		{"--witness --join 127.0.0.1 --cluster lb" + secret, "a cluster needs a director"},

@@ -62,7 +62,7 @@ attention: d3: may lack connections: d1 cannot read its connections
   remedy: give it CAP_BPF
 
 attention: d1: the high connection count slows every packet: the kernel's hash table has only 4096 buckets
-  remedy: write "options ip_vs conn_tab_bits=20" to /etc/modprobe.d/ip_vs.conf, and reboot
+  remedy: enlarge it, and reboot: see docs/reference/connections.md#the-hash-table
 
 attention: d2: receives no sync messages, so the newest connections end in a failover; the active director has interface eth0, this one eth1
   remedy: allow multicast between the directors (firewalls, sync.interface, IGMP snooping on switches); or set sync: {transport: cluster} in the table

@@ -20,7 +20,7 @@ import (
 
 // SetupCommand returns the command ipvs-ha setup.
 func SetupCommand() *cobra.Command {
-	var serviceOnly, exitCode, yes, keep bool
+	var serviceOnly, moduleOnly, exitCode, yes, keep bool
 	s := setup.Setup{Daemons: func(ctx context.Context) ([]ipvs.Daemon, error) {
 		daemons, err := RunningDaemons(ctx)
 		return session.Multicasting(daemons), err
@@ -64,7 +64,10 @@ whose flags you give, and saves the former file as FILE.saved-N. To remove a key
 flag as none or false. To drop all others, add --keep=false.
 
 If systemd runs this host and has no unit for ipvs-ha, as after go install, the command
-also installs the program and its units in /usr/local, and creates the user ipvs-ha.`,
+also installs the program and its units in /usr/local, and creates the user ipvs-ha.
+
+On a director, it also gives ip_vs a larger hash table for the module's next load, unless
+that would slow the agent down. Your own option conn_tab_bits wins.`,
 		Example: `  ipvs-ha setup --peer 10.9.0.12
   ipvs-ha setup --peer 10.9.0.12 --program haproxy --initial-vip 10.9.0.100
   ipvs-ha setup
@@ -81,8 +84,11 @@ also installs the program and its units in /usr/local, and creates the user ipvs
 			s.NoWitness = cmd.Flags().Changed("witness") && !s.IsWitness
 
 			write, err := s.WriteNode, checkSetupFlags(cmd, &s)
-			if serviceOnly {
-				write, err = s.WriteService, checkServiceFlags(cmd)
+			switch {
+			case moduleOnly:
+				write, err = s.WriteModule, checkOnlyFlags(cmd, "module-only", "config", "exit-code")
+			case serviceOnly:
+				write, err = s.WriteService, checkOnlyFlags(cmd, "service-only", "force", "exit-code", "witness")
 			}
 			if err == nil && s.SecretFile != "" { // it may be a pipe
 				s.Secret, err = session.UnlessInterrupted(cmd.Context(), func() (string, error) { return nodefiles.ReadSecret(s.SecretFile, s.In) })
@@ -107,6 +113,7 @@ also installs the program and its units in /usr/local, and creates the user ipvs
 	flags.BoolVar(&keep, "keep", true, "keep the keys of an existing configuration that no flag names")
 	flags.BoolVar(&exitCode, "exit-code", false, "exit with status 7 if anything was changed")
 	flags.BoolVar(&serviceOnly, "service-only", false, "without a package: install or update only the program, its units and its user")
+	flags.BoolVar(&moduleOnly, "module-only", false, "write or delete only the options of the module ip_vs")
 	flags.StringVar(&s.Name, "node", "", "`name` of this node (default the host name)")
 	flags.StringVar(&s.Cluster, "cluster", "", "`name` of the cluster (default lb)")
 	flags.StringVar(&s.Interface, "interface", "", "`interface` to the other nodes (default: the one towards --peer, or with an address in --join, or else that of the default route)")
@@ -130,10 +137,11 @@ also installs the program and its units in /usr/local, and creates the user ipvs
 	return cmd
 }
 
-func checkServiceFlags(cmd *cobra.Command) (err error) {
+// checkOnlyFlags returns an error if a flag is given besides the one named only, and those that go with it.
+func checkOnlyFlags(cmd *cobra.Command, only string, with ...string) (err error) {
 	cmd.Flags().Visit(func(f *pflag.Flag) {
-		if !slices.Contains([]string{"service-only", "force", "exit-code", "witness"}, f.Name) {
-			err = session.Usagef("setup: --%s has no effect with --service-only", f.Name)
+		if f.Name != only && !slices.Contains(with, f.Name) {
+			err = session.Usagef("setup: --%s has no effect with --%s", f.Name, only)
 		}
 	})
 	return err

@@ -18,7 +18,7 @@ import (
 type kind int
 
 const (
-	unitKind kind = iota // any file for systemd
+	unitKind kind = iota // any file for systemd or modprobe
 	programKind
 	secretKind
 	configKind

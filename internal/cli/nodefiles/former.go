@@ -21,7 +21,7 @@ type Former struct {
 		ChangesAlone string `yaml:"changes_alone"`
 		SecretFile   string `yaml:"secret_file"`
 	}
-	Sync struct{ Interface string }
+	Sync struct{ Interface, Reader string }
 	VIP  struct {
 		Interface string
 		Initial   []string

@@ -83,15 +83,23 @@ func HasUser() bool {
 }
 
 // Activate does what a package does after it has installed the ServiceFiles.
-func Activate(ctx context.Context, witness bool) error {
+func Activate(ctx context.Context) error {
 	for _, command := range [][]string{{"systemd-sysusers", localUsers}, {"systemctl", "daemon-reload"}} {
 		if out, err := exec.CommandContext(ctx, command[0], command[1:]...).CombinedOutput(); err != nil {
 			return fmt.Errorf("%s: %w: %s", strings.Join(command, " "), err, strings.TrimSpace(string(out)))
 		}
 	}
-	if !witness {
-		// A cluster that only holds VIPs needs no ip_vs, and status reports it if a service does.
-		_ = exec.CommandContext(ctx, "modprobe", "--quiet", "ip_vs").Run()
-	}
 	return nil
+}
+
+// ModuleOptions is the file with the options of ip_vs. modprobe joins the options of all its directories in the order of the
+// files' names, then adds those of the kernel's command line, and the last one wins. The + sorts before digits and letters.
+const ModuleOptions = "/etc/modprobe.d/+ipvs-ha.conf"
+
+// ModuleFile returns ModuleOptions for a hash table with 2^bits buckets.
+func ModuleFile(bits int) File {
+	return File{Path: ModuleOptions, text: fmt.Sprintf(`# ipvs-ha writes or deletes this file whenever its agent starts. To choose another size for
+# the hash table of connections, put the option into a file of your own, which then wins.
+options ip_vs conn_tab_bits=%d
+`, bits)}
 }

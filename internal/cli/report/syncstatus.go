@@ -382,7 +382,7 @@ func syncFaults(s api.Status) (list []api.Fault) {
 			list = joinFault(list, api.Fault{
 				Code: "buckets", Severity: api.Attention, Nodes: []string{n.Name},
 				Message: fmt.Sprintf("the high connection count slows every packet: the kernel's hash table has only %d buckets", c.Buckets),
-				Remedy:  `write "options ip_vs conn_tab_bits=20" to /etc/modprobe.d/ip_vs.conf, and reboot`,
+				Remedy:  "enlarge it, and reboot: see docs/reference/connections.md#the-hash-table",
 			})
 		}
 		if c.Deaf && !path.Broken { // a broken path has the better remedy

@@ -8,6 +8,7 @@ import (
 	"io"
 	"net/netip"
 	"os"
+	"os/exec"
 	"slices"
 	"strings"
 
@@ -45,16 +46,26 @@ func (s *Setup) write(ctx context.Context, files []nodefiles.File) (changed bool
 	}
 	// The service comes first: the secret must belong to its user.
 	changed, err = writeChanged(out, service)
-	if err == nil && len(service) > 0 && (changed || !nodefiles.HasUser()) {
-		changed, err = true, nodefiles.Activate(ctx, s.IsWitness)
+	activates := len(service) > 0 && (changed || !nodefiles.HasUser())
+	if err == nil && activates {
+		changed, err = true, nodefiles.Activate(ctx)
 	}
 	if err != nil {
 		return false, err
 	}
 	wrote, err := writeChanged(out, files)
-	switch changed = changed || wrote; {
-	case err != nil:
+	if err != nil {
 		return false, err
+	}
+
+	// The module comes last: its options depend on the configuration.
+	fitted := s.fitModule(ctx)
+	if activates && !s.IsWitness {
+		// A cluster that only holds VIPs needs no ip_vs, and status reports it if a service does.
+		_ = exec.CommandContext(ctx, "modprobe", "--quiet", "ip_vs").Run()
+	}
+
+	switch changed = changed || wrote || fitted; {
 	case !changed:
 		fmt.Fprintln(out, "no change")
 	case replaces && s.underSystemd():

@@ -7,6 +7,9 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/ipvs-ha/ipvs-ha/configs"
+	"github.com/ipvs-ha/ipvs-ha/internal/cli/nodefiles"
 )
 
 // A scriptHost is a directory in which the scripts of the packages find their files, and imitations of their programs.
@@ -30,7 +33,7 @@ esac`,
 	"ipvs-ha":            `echo "$1" >>"$ROOT/calls"; [ "$1" != turn ] || { shift 4; "$@"; }`,
 	"deb-systemd-helper": "",
 	"systemd-sysusers":   "",
-	"modprobe":           "",
+	"modprobe":           `echo modprobe >>"$ROOT/calls"`,
 }
 
 func newScriptHost(t *testing.T, running ...string) scriptHost {
@@ -55,7 +58,7 @@ func (h scriptHost) write(file, text string) {
 	}
 }
 
-var absolutePath = regexp.MustCompile(`([ >\t])(/(?:etc|run|usr|var)/)`)
+var absolutePath = regexp.MustCompile(`([>\s])(/(?:etc|run|usr|var)/)`)
 
 // run fails the test unless the script makes exactly these calls, and prints says, or nothing if that is empty.
 func (h scriptHost) run(command, calls, says string) {
@@ -80,12 +83,13 @@ func (h scriptHost) run(command, calls, says string) {
 
 func TestPackageScripts(t *testing.T) {
 	const agent, checker = "ipvs-ha.service", "ipvs-ha-checker.service"
+	const loads = "setup, modprobe" // the options come first
 	forbid := func(h scriptHost) { h.write("usr/sbin/policy-rc.d", "#!/bin/sh\nexit 101\n") }
 	for name, steps := range map[string]func(*testing.T){
 		"upgrade": func(t *testing.T) {
 			h := newScriptHost(t, agent, checker)
 			h.run("deb/prerm upgrade 2", "", "")
-			h.run("deb/postinst configure 1", "restart "+checker+", turn, restart "+agent, "")
+			h.run("deb/postinst configure 1", loads+", restart "+checker+", turn, restart "+agent, "")
 		},
 		"downgrade": func(t *testing.T) {
 			const unit, line = "usr/lib/systemd/system/" + checker, "SupplementaryGroups=ipvs-ha-config\n"
@@ -100,21 +104,50 @@ func TestPackageScripts(t *testing.T) {
 				}
 			}
 		},
+		"options of the module": func(t *testing.T) {
+			unit, err := configs.SystemFiles.ReadFile(agent)
+			if err != nil {
+				t.Fatal(err)
+			}
+
+			for _, c := range []struct {
+				script, unit, calls string
+				stay                bool
+			}{
+				{"deb/postrm upgrade 2", string(unit), "", true},
+				{"rpm/postun 1", string(unit), "", true},
+				{"deb/postrm upgrade 0", "ExecStart=/usr/bin/ipvs-ha agent\n", "", false},
+				{"rpm/postun 1", "ExecStart=/usr/bin/ipvs-ha agent\n", "", false},
+				{"deb/postrm remove", "", "reset-failed", false},
+				{"rpm/postun 0", "", "reset-failed", false},
+			} {
+				h := newScriptHost(t)
+				h.write(nodefiles.ModuleOptions, "")
+				if c.unit != "" {
+					h.write("usr/lib/systemd/system/"+agent, c.unit)
+				}
+
+				h.run(c.script, c.calls, "")
+				if _, err := os.Stat(h.root + nodefiles.ModuleOptions); (err == nil) != c.stay {
+					t.Errorf("after %s beside a unit of %d bytes: %v", c.script, len(c.unit), err)
+				}
+			}
+		},
 		"removal and installation": func(t *testing.T) {
 			h := newScriptHost(t, agent, checker)
 			h.run("deb/prerm remove", "stop, release", "")
 			h.run("deb/postrm remove", "reset-failed", "")
-			h.run("deb/postinst configure 1", "start "+checker+", start "+agent, "")
+			h.run("deb/postinst configure 1", loads+", start "+checker+", start "+agent, "")
 
 			// The administrator stops both.
 			h.run("rpm/preun 0", "stop, release", "")
-			h.run("deb/postinst configure 1", "", "does not run")
+			h.run("deb/postinst configure 1", loads, "does not run")
 		},
 		"removal of a stopped agent": func(t *testing.T) {
 			h := newScriptHost(t)
 			h.run("deb/prerm remove", "stop, release", "")
-			h.run("deb/postinst configure 1", "", "systemctl start ipvs-ha")
-			h.run("rpm/post 1", "", "systemctl enable --now ipvs-ha")
+			h.run("deb/postinst configure 1", loads, "systemctl start ipvs-ha")
+			h.run("rpm/post 1", loads, "systemctl enable --now ipvs-ha")
 		},
 		"removal of a failed agent": func(t *testing.T) {
 			h := newScriptHost(t)
@@ -125,12 +158,12 @@ func TestPackageScripts(t *testing.T) {
 		"removal that is aborted": func(t *testing.T) {
 			h := newScriptHost(t, agent)
 			h.run("deb/prerm remove", "stop, release", "")
-			h.run("deb/postinst abort-remove", "start "+agent, "")
+			h.run("deb/postinst abort-remove", loads+", start "+agent, "")
 		},
 		"policy against a restart": func(t *testing.T) {
 			h := newScriptHost(t, agent, checker)
 			forbid(h)
-			h.run("deb/postinst configure 1", "", "The old version of the agent still runs")
+			h.run("deb/postinst configure 1", loads, "The old version of the agent still runs")
 		},
 		"policy against a stop": func(t *testing.T) {
 			h := newScriptHost(t, agent)
@@ -143,7 +176,7 @@ func TestPackageScripts(t *testing.T) {
 			h := newScriptHost(t, agent)
 			h.run("deb/prerm remove", "stop, release", "")
 			forbid(h)
-			h.run("deb/postinst configure 1", "", "does not run")
+			h.run("deb/postinst configure 1", loads, "does not run")
 		},
 		"stop that fails": func(t *testing.T) {
 			h := newScriptHost(t, agent)
