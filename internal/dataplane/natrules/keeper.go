@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"os"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/linux/conntrack"
@@ -57,6 +58,7 @@ type Keeper struct {
 	refusing time.Time // when new connections were last refused; zero: they are not
 	flooded  bool      // the kernel has just dropped some beyond the allowance
 	outgrown bool      // conntrack has been crowded at its own size, and stays large while the table has SNAT
+	growth   growth    // of conntrack's buckets, while its limit is raised
 
 	due       notify.Ping
 	timer     *time.Timer // nil while nothing needs a check
@@ -106,7 +108,7 @@ func (k *Keeper) Extend(t ipvs.Table, timeouts ipvs.Timeouts) {
 	k.outgrown = k.outgrown && t.UsesSNAT()
 	k.timeouts, k.trimmed = timeouts, k.trimmed && !k.used && !k.needsRules()
 	if !k.needsRules() {
-		k.rulesErr, k.lacking = nil, tuning{}
+		k.rulesErr, k.lacking, k.growth = nil, tuning{}, growth{}
 		return
 	}
 	k.watch()
@@ -138,14 +140,30 @@ func (k *Keeper) write(trim bool) error {
 	return nil
 }
 
-// tune sets the sysctls that the table needs, and returns those that it has changed.
+// tune sets the sysctls that the table needs. It returns those that it has changed, except for the buckets, whose change is
+// no repair.
 func (k *Keeper) tune() (changed []string) {
 	if !k.rules.table.UsesSNAT() {
-		k.lacking = tuning{}
+		k.lacking, k.growth = tuning{}, growth{}
 		return nil
 	}
-	needed, _ := settings(k.rules.table, k.timeouts, k.outgrown)
-	return k.lacking.tune(k.notes, needed, k.cfg.Sysctls)
+
+	var hash hashTable
+	var buckets int
+	if k.outgrown || k.rules.table.UsesSNATPool() {
+		hash = readHashTable(k.notes)
+		buckets = k.growth.follow(hash, time.Now())
+	} else {
+		k.growth = growth{}
+	}
+
+	needed, _ := settings(k.rules.table, k.timeouts, k.outgrown, buckets)
+	changed = k.lacking.tune(k.notes, needed, k.cfg.Sysctls)
+	if i := slices.IndexFunc(changed, func(assignment string) bool { return strings.HasPrefix(assignment, hashLength) }); i >= 0 {
+		k.cfg.Logger.Info("resized conntrack's hash table for snat", "entries", hash.entries, "from", hash.buckets, "to", buckets)
+		changed = slices.Delete(changed, i, i+1)
+	}
+	return changed
 }
 
 // restore restores the sysctls that the table does not need.
@@ -156,7 +174,7 @@ func (k *Keeper) restore() {
 
 	// An earlier process, or a pool, may have enlarged the table.
 	k.outgrown = k.outgrown || k.rules.table.UsesSNAT() && outgrown(k.notes)
-	_, others := settings(k.rules.table, k.timeouts, k.outgrown)
+	_, others := settings(k.rules.table, k.timeouts, k.outgrown, 0)
 	var changed []string
 	if changed, k.restoreErr = restore(k.notes, others); len(changed) > 0 {
 		k.cfg.Logger.Info("restored the sysctls that snat had needed", "sysctls", changed)
@@ -281,7 +299,7 @@ func Remove(dataDir string) error {
 	} else if len(services) > 0 {
 		_, err = conntrack.DeleteTranslations(func(t conntrack.Translation) bool { return services.Cover(t.Protocol, t.Service) })
 	}
-	_, all := settings(ipvs.Table{}, ipvs.Timeouts{}, false)
+	_, all := settings(ipvs.Table{}, ipvs.Timeouts{}, false, 0)
 	_, failed := restore(sysctlnote.Notes{Sysctls: hostSysctls{}, Dir: dataDir}, all) // last, when the entries are fewest
 	if errors.Is(failed, errCrowded) {
 		failed = fmt.Errorf("%w; try again when they have expired", failed)

@@ -80,7 +80,7 @@ func (k *Keeper) keepRoom() error {
 	}
 	flooded, unknown := k.rules.flooded()
 	k.flooded = flooded
-	return errors.Join(err, unknown, k.rules.allow(entries, evictable, limit))
+	return errors.Join(err, unknown, k.rules.allow(entries, evictable, k.growth.admits(limit)))
 }
 
 // size returns nf_conntrack_max, or 0.
@@ -90,7 +90,7 @@ func (k *Keeper) size() int {
 	return size
 }
 
-// enlarge tries to give the conntrack table the size that it has with a pool, and returns its size afterwards.
+// enlarge tries to give the conntrack table the limit that it has with a pool, and returns its limit afterwards.
 func (k *Keeper) enlarge(before int) int {
 	k.outgrown = true
 	changed := k.tune()

@@ -66,7 +66,9 @@ func snatSettings(t ipvs.Timeouts) []setting {
 }
 
 // sizeSettings are the further sysctls for a pool of source addresses, and for a conntrack table that has been crowded.
-var sizeSettings = []setting{{hashLength, forMemory, true}, {maxEntries, forMemory, true}}
+func sizeSettings(buckets int) []setting {
+	return []setting{{hashLength, atLeast(buckets), true}, {maxEntries, forMemory, true}}
+}
 
 // poolSettings are those that only a pool needs. A server keeps the port of a closed connection for 60 s.
 var poolSettings = []setting{{ofConntrack + "tcp_timeout_time_wait", atMost(65), true}}
@@ -89,22 +91,22 @@ var memory = sync.OnceValue(func() uint64 {
 func entriesFor(memory uint64) int {
 	const (
 		entryBytes = 400
-		most       = 1 << 24 // each dump visits all buckets
-		perPage    = 1 << 13 // the kernel would round the buckets up to whole pages
+		most       = 1 << 24
 	)
-	return int(min(memory/16/entryBytes, most)) / perPage * perPage
+	return int(min(memory/16/entryBytes, most)) / pageOfBuckets * pageOfBuckets
 }
 
 // settings returns the sysctls that a table needs, and the others. outgrown means that conntrack has been crowded.
-func settings(t ipvs.Table, timeouts ipvs.Timeouts, outgrown bool) (needed, others []setting) {
-	all, n := slices.Concat(snatSettings(timeouts), sizeSettings, poolSettings), 0
+func settings(t ipvs.Table, timeouts ipvs.Timeouts, outgrown bool, buckets int) (needed, others []setting) {
+	size := sizeSettings(buckets)
+	all, n := slices.Concat(snatSettings(timeouts), size, poolSettings), 0
 	switch {
 	case t.UsesSNATPool():
 		n = len(all)
 	case t.UsesSNAT() && outgrown:
 		n = len(all) - len(poolSettings)
 	case t.UsesSNAT():
-		n = len(all) - len(poolSettings) - len(sizeSettings)
+		n = len(all) - len(poolSettings) - len(size)
 	}
 	return all[:n], all[n:]
 }
@@ -165,7 +167,7 @@ func (t *tuning) tune(notes sysctlnote.Notes, needed []setting, may bool) (chang
 	return changed
 }
 
-var errCrowded = errors.New(maxEntries + " stays raised, because conntrack has too many entries for its former value")
+var errCrowded = errors.New("the conntrack table stays enlarged, because it has too many entries for its former size")
 
 // restore undoes tune, and returns the names of the sysctls that it has changed.
 func restore(notes sysctlnote.Notes, list []setting) (changed []string, failed error) {
@@ -184,9 +186,10 @@ func restore(notes sysctlnote.Notes, list []setting) (changed []string, failed e
 // outgrown reports whether the conntrack table is enlarged, and would be crowded at its original size. It shrinks
 // back only when its entries would fill less than 60 % of that size, even after the last service with snat is gone.
 func outgrown(notes sysctlnote.Notes) bool {
-	now, original, _ := notes.Original(maxEntries) // Restore reports the error
-	count, _ := notes.Sysctl(ofConntrack + "count")
-	entries, _ := strconv.Atoi(count)
-	limit, _ := strconv.Atoi(original)
-	return now != original && reaches(entries, limit, crowded)
+	name := maxEntries
+	if now, own := readSize(notes, name); now == own {
+		name = hashLength // beside a limit of the operator, only the buckets may have grown
+	}
+	now, own := readSize(notes, name)
+	return now != own && reaches(readEntries(notes), own, crowded)
 }

@@ -12,6 +12,9 @@ import (
 
 const pooled = `{service: "tcp://10.9.0.100:80", snat: [10.9.0.100, 10.9.0.101], destinations: [{address: 10.9.0.21}]}`
 
+// few is the number of buckets beside a raised limit.
+var few = strconv.Itoa(leastBuckets)
+
 func (f *fakeSysctls) expect(t *testing.T, when string, pairs ...string) {
 	t.Helper()
 	for ; len(pairs) > 0; pairs = pairs[2:] {
@@ -36,17 +39,17 @@ func TestKernelPoolSysctls(t *testing.T) {
 	k := newKeeper(t, dir, host)
 	k.apply(t, tableOf(examples[0]))
 	host.expect(t, "one address", "tcp_timeout_close_wait", "120", "tcp_timeout_unacknowledged", "900", "tcp_timeout_max_retrans", "900", "tcp_timeout_time_wait", "120", "max", "1000")
-	for _, c := range []struct{ count, want string }{{"100", "1000"}, {"950", size}} {
+	for _, c := range []struct{ count, limit, buckets string }{{"100", "1000", "1000"}, {"950", size, few}} {
 		k.apply(t, tableOf(pooled))
-		host.expect(t, "a pool", "tcp_timeout_time_wait", "65", "max", size, "buckets", size)
+		host.expect(t, "a pool", "tcp_timeout_time_wait", "65", "max", size, "buckets", few)
 		host.values["count"] = c.count
 		k.apply(t, tableOf(examples[0]))
-		host.expect(t, "one address again", "tcp_timeout_time_wait", "120", "max", c.want, "buckets", c.want)
+		host.expect(t, "one address again", "tcp_timeout_time_wait", "120", "max", c.limit, "buckets", c.buckets)
 	}
 	k.Extend(tableOf(examples[5]), timeouts)
 	k.Trim()
-	host.expect(t, "many entries", "max", size, "buckets", size)
-	k.expectNote(t, "stays raised")
+	host.expect(t, "many entries", "max", size, "buckets", few)
+	k.expectNote(t, "stays enlarged")
 	host.values["count"] = "100"
 	k.Check()
 	host.expect(t, "few entries", "max", "1000", "buckets", "1000")
@@ -78,7 +81,7 @@ func TestKernelCrowdedTableGrows(t *testing.T) {
 		if repaired, _ := k.Check(); repaired > 0 || len(k.allFaults()) > 0 {
 			t.Errorf("%s entries: %d repairs, %+v", c.count, repaired, k.allFaults())
 		}
-		host.expect(t, c.count+" entries", "max", c.want, "buckets", c.want, "tcp_timeout_time_wait", "120")
+		host.expect(t, c.count+" entries", "max", c.want, "tcp_timeout_time_wait", "120")
 	}
 
 	k.Close()
