@@ -1,5 +1,5 @@
 # The benchmarks and campaigns. The Makefile includes this file.
-.PHONY: bench bench-failover bench-native bench-pair bench-overload bench-symptoms bench-packets bench-connections bench-templates bench-measuring bench-idle-vips bench-groups bench-vips bench-order bench-join bench-sync bench-nat bench-deploy bench-persistence bench-anycast bench-agent bench-health campaign campaign-native
+.PHONY: bench bench-failover bench-native bench-pair bench-overload bench-symptoms bench-packets bench-connections bench-templates bench-measuring bench-idle-vips bench-groups bench-vips bench-order bench-join bench-sync bench-nat bench-nat-pauses bench-deploy bench-persistence bench-anycast bench-agent bench-health campaign campaign-native
 
 BENCHSTAT := go tool -modfile=tools/benchstat/go.mod benchstat
 
@@ -160,8 +160,17 @@ bench-nat: SOURCES = 1
 bench-nat: build guest ## source NAT: what a host loss breaks, compared with keepalived; the rate of connections to one server; prints a table
 	$(with-keepalived) && \
 	IPVS_HA_BENCH_COMMAND='make bench-nat$(call given,PART KERNEL SOURCES MINUTES) RATES="$(RATES)"' IPVS_HA_BENCH_HOST="$(host)" IPVS_HA_RATES='$(RATES)' IPVS_HA_MINUTES=$(MINUTES) \
-	IPVS_HA_SOURCES=$(SOURCES) $(on-lab) -vet=off -v -run '^$$' -bench 'BenchmarkNAT/$(PART)' -benchtime 1x -timeout 2h \
+	IPVS_HA_SOURCES=$(SOURCES) $(on-lab) -vet=off -v -run '^$$' -bench 'BenchmarkNAT$$/$(PART)' -benchtime 1x -timeout 2h \
 		-exec "$(GUEST) --boot ip_vs.conn_tab_bits=18 --timeout 720 $(lab-files) $(keepalived-files) --" ./e2e
+
+# PART: rest or ramp, and after a slash new or old. On the ramp, each of two directors gets CONNECTIONS conntrack entries.
+bench-nat-pauses: override PACE = 0
+bench-nat-pauses: CONNECTIONS = 500000
+bench-nat-pauses: build guest ## source NAT: how long the conntrack table of a host with 16 GiB holds up a client; takes OLD; prints a table
+	$(if $(OLD),$(MAKE) $(call release,$(OLD)))
+	IPVS_HA_BENCH_COMMAND='make bench-nat-pauses$(call given,PART OLD KERNEL CONNECTIONS)' IPVS_HA_BENCH_HOST="$(host)" IPVS_HA_CONNECTIONS=$(CONNECTIONS) \
+	$(with-old) $(on-lab) -vet=off -v -run '^$$' -bench 'BenchmarkNATPauses/$(PART)' -benchtime 1x -timeout 2h \
+		-exec '$(GUEST) --mem 16384 --timeout 720 $(lab-files) $(if $(OLD),--file $(call release,$(OLD))) --' ./e2e
 
 # PART: keepalived or ipvs-ha.
 bench-deploy: override PACE = 0

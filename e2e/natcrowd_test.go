@@ -141,22 +141,28 @@ func TestNATCrowdedTable(t *testing.T) {
 	s.cutPower(owner, held)
 }
 
-// TestNATEnlargesTable makes the guest's first network namespace a director, because no other may size the table.
+// becomeFirstNamespace makes the guest's first network namespace the host of d1, because no other may size the conntrack table.
+func (n *node) becomeFirstNamespace() {
+	l := n.lab
+	l.net().RemoveHost(n.ns)
+	l.run("ip", "netns", "attach", n.ns, "1")
+	l.runIn(n.ns, "ip", "link", "set", "lo", "up")
+	l.net().Sysctl(n.ns, "net.ipv4.ip_forward=1", "net.ipv6.conf.all.forwarding=1", "net.ipv6.conf.default.accept_dad=0")
+	l.link(l.bridge, n.ns, "eth0", n.address+"/24", natAddress(1, 11).String()+"/64")
+}
+
+// TestNATEnlargesTable: a crowded table gets a higher limit, which a restart keeps. The kernel's buckets suffice for its entries.
 func TestNATEnlargesTable(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Paced, testenv.Guest, testenv.Full)
 	const limit = 512
 	s := newLab(t, aPair, sourceNAT, slowly)
 	s.ports = s.ports[:1]
 	first := s.nodes[0]
-	s.net().RemoveHost(first.ns)
-	s.run("ip", "netns", "attach", first.ns, "1")
-	s.runIn(first.ns, "ip", "link", "set", "lo", "up")
-	s.net().Sysctl(first.ns, "net.ipv4.ip_forward=1", "net.ipv6.conf.all.forwarding=1", "net.ipv6.conf.default.accept_dad=0")
-	s.link(s.bridge, first.ns, "eth0", first.address+"/24", natAddress(1, 11).String()+"/64")
+	first.becomeFirstNamespace()
 	s.limitConntrack(limit)
 
 	s.startWith(crowdTable)
-	held := s.openFlows(48)
+	held, buckets := s.openFlows(48), first.setting("net/netfilter/nf_conntrack_buckets")
 	if size := first.setting("net/netfilter/nf_conntrack_max"); size != fmt.Sprint(limit) {
 		t.Errorf("a table with room has grown to %s entries", size)
 	}
@@ -176,6 +182,9 @@ func TestNATEnlargesTable(t *testing.T) {
 	first.awaitCheck()
 	if now := first.setting("net/netfilter/nf_conntrack_max"); now != size {
 		t.Errorf("a restart has changed the size from %s to %s", size, now)
+	}
+	if now := first.setting("net/netfilter/nf_conntrack_buckets"); now != buckets {
+		t.Errorf("%d entries have changed the buckets from %s to %s", first.tracked(), buckets, now)
 	}
 	s.mustWork("growth and a restart", held)
 }
