@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strconv"
 	"testing"
+
+	"github.com/ipvs-ha/ipvs-ha/syncd/conns"
 )
 
 const (
@@ -18,7 +20,7 @@ const (
 	crowdedEntries = 2_000_000
 
 	// IPVS's hash table has 2^bits buckets.
-	debianBits, packagedBits = 12, 18
+	debianBits, packagedBits = 12, conns.TableBits
 )
 
 // A shortLoad is one of short connections. An aim is the most that ipvs-ha may need, as a multiple of a peer's instructions.
@@ -66,7 +68,7 @@ func benchRates(b *testing.B, f *figureTable, load shortLoad) {
 	b.Run("brief", func(b *testing.B) { r.compare(b, "with the same table", r.aims, r.brief) })
 	b.Run("crowded", func(b *testing.B) {
 		if tableGrows() {
-			b.Skip("this kernel sizes the table itself")
+			b.Skip("on this kernel, no further host can fill the directors' tables")
 		}
 		r.compare(b, "with two million entries, as installed", r.crowdedAims, r.crowded)
 	})

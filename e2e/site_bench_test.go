@@ -99,7 +99,7 @@ func (l *lab) releaseIPVS() {
 	}
 }
 
-// tableGrows reports whether each host has a hash table of its own, which the kernel enlarges as needed.
+// tableGrows reports whether each host has a hash table of its own, which the kernel enlarges up to conn_tab_bits.
 func tableGrows() bool {
 	_, err := os.Stat("/proc/sys/net/ipv4/vs/conn_lfactor")
 	return err == nil
