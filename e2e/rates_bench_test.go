@@ -27,7 +27,7 @@ const (
 type shortLoad struct {
 	method    string
 	briefRate int
-	// At both of these rates, nudges rest and the clients are only sampled. A line that began below that would be too flat.
+	// At both of these rates, the nudges rest. A line that began below that would be too flat.
 	lowRate, highRate int
 	aims              map[string]float64 // by peer, with the same table
 	crowdedAims       map[string]float64
@@ -134,7 +134,7 @@ func (r *rateBench) load(bits, rate int) steadyLoad {
 	return steadyLoad{method: r.method, bits: bits, idle: openConnections, short: rate}
 }
 
-// brief returns the cost of a connection without its expiry and without comparisons.
+// brief returns the cost of a connection in a table with the same buckets for all.
 func (r *rateBench) brief(b *testing.B, c contender) (*site, float64) {
 	s := c.start(b, r.load(packagedBits, r.briefRate))
 	return s, s.briefCost(s.restingSecond())
@@ -160,24 +160,25 @@ func (r *rateBench) crowded(b *testing.B, c contender) (*site, float64) {
 	return s, cost
 }
 
-// steady draws a line through the whole costs at the two rates.
+// steady divides the whole cost into a fixed one and that of a connection.
 func (r *rateBench) steady(b *testing.B, c contender) {
-	load := r.load(packagedBits, r.lowRate)
-	load.later = r.highRate
+	load := r.load(packagedBits, r.highRate)
+	load.later = r.lowRate
 	s := c.start(b, load)
-	idle, low := s.measure()
+	resting := s.restingSecond()
+	high := s.loadedSecond()
 	s.load.short = load.later
-	high := s.steadyCost()
+	low := s.loadedSecond()
+	whole := s.steadyCost()
 
-	// The timers of the two directors cannot be told apart, so the owner pays for both.
-	slope := func(from, to float64) float64 { return (to - from) * 1e6 / float64(r.highRate-r.lowRate) }
-	each := slope(low.ofOwner(), high.ofOwner())
-	fixed := low.ofOwner()*1e6 - each*float64(r.lowRate)
-	standby := slope(low.ofStandby(), high.ofStandby())
+	// All that the typical second leaves out is charged to the connections, although a small part of it is fixed.
+	opening := (high - low) * 1e6 / float64(r.highRate-r.lowRate)
+	fixed := low*1e6 - opening*float64(r.lowRate)
+	each := opening + (whole.ofOwner()-low)*1e6/float64(r.lowRate)
 
 	of := r.method + ", " + c.name
-	r.figures.add(b, "instructions of the owner", of, "%.0f for a connection, and %.1f million a second, of which %.1f when idle; the standby's %.0f for a connection",
-		each, fixed/1e6, idle.ofOwner(), standby)
+	r.figures.add(b, "instructions of the owner", of, "%.0f for a connection, of which %.0f while it is open; %.1f million a second, of which %.1f at rest",
+		each, opening, fixed/1e6, resting)
 	if r.perLink > 0 {
 		r.figures.add(b, "connections a second for one core", of, "%.0f as installed, %.0f with 2^%d buckets",
 			r.rate(fixed, each, c.bits), r.rate(fixed, each, packagedBits), packagedBits)

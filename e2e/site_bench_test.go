@@ -179,15 +179,20 @@ func (s *site) restingSecond() float64 {
 	return s.typicalSecond()
 }
 
-// briefCost runs the load for less time than a closed connection lasts. It returns the owner's instructions for a connection.
+// briefCost returns the owner's instructions for a connection, without its expiry and without comparisons.
 func (s *site) briefCost(resting float64) float64 {
+	return (s.loadedSecond() - resting) / float64(s.load.short) * 1e6
+}
+
+// loadedSecond runs the load for far less time than a closed connection lasts, and returns the owner's typical cost.
+func (s *site) loadedSecond() float64 {
 	s.loaded = true
 	s.due = time.Now()
 	s.keepUp(time.Second)
 	cost := s.typicalSecond()
 
 	s.checkWork(s.player.opened, s.player.opened)
-	return (cost - resting) / float64(s.load.short) * 1e6
+	return cost
 }
 
 // crowdTable adds crowdedEntries to the hash table. They belong to a further host, so that all systems have the same

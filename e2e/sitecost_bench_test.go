@@ -19,8 +19,8 @@ type steadyCost struct {
 	backup         float64 // the kernel's backup daemons
 }
 
-func (c steadyCost) ofStandby() float64 { return c.standby + c.backup }
-func (c steadyCost) ofOwner() float64   { return c.all - c.ofStandby() }
+// ofOwner includes the timers of both directors, which cannot be told apart.
+func (c steadyCost) ofOwner() float64 { return c.all - c.standby - c.backup }
 
 // A siteReading has the processor times behind a steadyCost. In this guest, a nanosecond is an instruction.
 type siteReading struct {
@@ -36,7 +36,10 @@ func (s *site) average(settling time.Duration) steadyCost {
 		asking = 20 // readings
 	)
 	shortest := time.Minute
-	if s.load.group != "" && s.loaded { // no status shows the rounds of a group, so the time must hold several
+	switch {
+	case s.keepalived != nil: // it has no rounds
+		shortest = asking * time.Second / 2
+	case s.load.group != "" && s.loaded: // no status shows the rounds of a group, so the time must hold several
 		shortest = 4 * time.Minute
 	}
 	s.keepUp(settling)
@@ -68,7 +71,7 @@ func (s *site) average(settling time.Duration) steadyCost {
 // typicalSecond returns the owner's median cost of some seconds. That leaves out comparisons and samples of the clients,
 // which fall into few of them.
 func (s *site) typicalSecond() float64 {
-	const seconds = 12
+	const seconds = 9
 	backup := kernelThreads(s.b, "ipvs-b:")
 
 	var costs []float64
