@@ -20,18 +20,27 @@ var ofOtherNAT = one(status.hasAny(destinationNAT), accept)
 // answerChains correct the answers that IPVS has seen. Those to and from this host's programs must go to local.
 func (f *family) answerChains(s shape, events nft.Chain) (all []nft.Chain, local nft.Chain) {
 	e, tcp := f.ends(), transport.is(unix.IPPROTO_TCP)
-	restore := f.chain("restore-source", f.sourceFromConntrack(events))
+	restore := f.chain("restore-source", f.sourceFromConntrack())
 	restored := nft.GoTo(restore.Chain)
 	local = f.chain("local-answer", ofOtherNAT, f.snat.rules(nil, e.from, restored), forEachProtocol(f.snat.rules(nil, e.service, restored)))
+
+	// IPVS is nearly always right, and rewriting a packet costs more than finding that out.
+	hasItsSource := in(f.sameService, e.from.address, e.from.port, transport, e.service.address, e.service.port)
 	routed := f.chain("routed-answer", ofOtherNAT,
-		acceptIf(in(f.sameService, e.from.address, e.from.port, e.service.address, e.service.port), events), // IPVS was right
+		one(transport.is(unix.IPPROTO_UDP), hasItsSource, accept),
 		f.snat.rules(nil, e.from, restored),
 		one(status.hasNone(sourceNAT), accept),
 		forEachProtocol(f.snat.rules(nil, e.service, fromThisHost, restored)), // the entry of a service without SNAT, or of a deleted one
 		f.shared.rules(tcp, e.service, restored),                              // an entry with droute leaves the source as it is
 		forEachProtocol(f.snat.rules(nil, e.service, nft.Drop)),               // IPVS has no entry, so the translation is stale
 	)
-	all = []nft.Chain{restore, local, routed, f.hook("check-answers", nftables.ChainHookForward, afterIPVS, one(isReply, nft.GoTo(routed.Chain)))}
+	check := f.hook("check-answers", nftables.ChainHookForward, afterIPVS,
+		one(translatedTCP, hasItsSource, nft.GoTo(events.Chain)), // one look-up for both questions
+		f.chooseEvents(events),
+		one(isReply, nft.GoTo(routed.Chain)),
+	)
+
+	all = []nft.Chain{restore, local, routed, check}
 	if s.has(f.shared) {
 		all = slices.Concat(all, f.closingChains(restore))
 	}
@@ -51,7 +60,7 @@ func (f *family) closingChains(restore nft.Chain) []nft.Chain {
 }
 
 // sourceFromConntrack returns the rules that give an answer the address and port that its client has asked for.
-func (f *family) sourceFromConntrack(events nft.Chain) []rule {
+func (f *family) sourceFromConntrack() []rule {
 	const ipChecksum, tcpChecksum, inTransportChecksum = 10, 16, unix.NFT_PAYLOAD_L4CSUM_PSEUDOHDR
 	write := func(value field, to expr.Payload) rule {
 		to.OperationType, to.SourceRegister, to.Len = expr.PayloadWrite, nft.Register, value.size
@@ -64,7 +73,7 @@ func (f *family) sourceFromConntrack(events nft.Chain) []rule {
 	}
 	return []rule{
 		join(transport.is(unix.IPPROTO_TCP), write(service.address, address),
-			write(service.port, expr.Payload{Base: expr.PayloadBaseTransportHeader, CsumType: expr.CsumTypeInet, CsumOffset: tcpChecksum}), nft.GoTo(events.Chain)),
+			write(service.port, expr.Payload{Base: expr.PayloadBaseTransportHeader, CsumType: expr.CsumTypeInet, CsumOffset: tcpChecksum}), accept),
 		// Only the flag spares a datagram that has no checksum.
 		join(transport.is(unix.IPPROTO_UDP), write(service.address, address),
 			write(service.port, expr.Payload{Base: expr.PayloadBaseTransportHeader, CsumType: nft.NoChecksum, CsumFlags: inTransportChecksum})),

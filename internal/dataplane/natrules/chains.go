@@ -41,7 +41,8 @@ func (f *family) chains(s shape, a allowance, own Share) (all []nft.Chain) {
 	if s.has(f.snat) {
 		admit, events := f.admitChain(a), f.eventChain()
 		answers, local := f.answerChains(s, events)
-		all = slices.Concat(all, []nft.Chain{admit, events}, answers, f.natChains(own), f.guardChains(admit, local), f.checkChains(admit, events), f.ownServerChains(local))
+		all = slices.Concat(all, []nft.Chain{admit, events}, answers, f.natChains(own),
+			f.guardChains(admit, local, events), f.checkChains(admit, events), f.ownServerChains(local))
 	}
 	return f.matchable(all, s)
 }
@@ -121,7 +122,7 @@ func (f *family) ownServerChains(localAnswer nft.Chain) []nft.Chain {
 
 // guardChains drop what arrives without a conntrack entry and cannot get one. The host must not reset or reject the
 // packet of a server: another director may have its entry, as in a planned move. Nor may IPVS take it for a new connection.
-func (f *family) guardChains(admit, localAnswer nft.Chain) []nft.Chain {
+func (f *family) guardChains(admit, localAnswer, events nft.Chain) []nft.Chain {
 	e := f.ends()
 	known := []rule{join(status.hasAny(confirmed), accept), join(untracked, accept)}
 	fromServer, answer := in(f.servers, e.to.address, e.from.address), end{e.to.address, e.from.port}
@@ -145,6 +146,7 @@ func (f *family) guardChains(admit, localAnswer nft.Chain) []nft.Chain {
 			one(fromServer, nft.GoTo(early.Chain)),
 		),
 		f.hook("late-guard", nftables.ChainHookInput, afterIPVS,
+			f.chooseEvents(events),
 			one(isReply, notLoopback(expr.MetaKeyIIFTYPE), nft.GoTo(localAnswer.Chain)),              // own-server has had the others
 			f.snat.rules(join(status.hasAny(sourceNAT), isRequest), e.to, nft.GoTo(forgotten.Chain)), // IPVS has not taken it
 			known,
@@ -185,9 +187,10 @@ func (f *family) checkChains(admit, events nft.Chain) []nft.Chain {
 	)
 	ofService := forEachProtocol(f.snat.rules(isRequest, e.service, nft.GoTo(unmatched.Chain)))
 	compare := f.chain("compare",
-		acceptIf(in(f.samePort, e.to.address, e.to.port, e.server.address, e.server.port), events),
+		f.chooseEvents(events),
+		forEachProtocol(one(in(f.samePort, e.to.address, e.to.port, e.server.address, e.server.port), accept)),
 		forEachProtocol(one(in(f.samePort, e.to.address, e.to.port, e.to.address, e.to.port), isRequest, nft.GoTo(unmatched.Chain))), // its server may be in a list too
-		acceptIf(in(f.sameHost, e.service.address, e.to.address, e.server.address), events),
+		one(in(f.sameHost, e.service.address, e.to.address, e.server.address), accept),
 		ofService,
 	)
 	return []nft.Chain{

@@ -26,6 +26,7 @@
 //	postrouting  nat  the first packet gets a source address and port, or else the anchor drops it
 //
 // An answer gets its client back from conntrack, and its service from IPVS. answers.go corrects the service.
+// In both directions, events.go spares the kernel the reports that no director needs.
 //
 // Another program may flush the ruleset, or load a saved copy of it. The Keeper restores the rules at once, and anchor.go
 // protects the connections until then.

@@ -55,12 +55,11 @@ func (w *writer) follow(t ipvs.Table) {
 	}
 
 	// These do not count towards the limit, because each repeats one of those in f.snat.
-	for _, e := range w.shared {
+	for _, e := range w.repeated {
 		w.touched[e] = false
 	}
-	if w.shared = nil; t.UsesSNAT() {
-		add := func(e element) { w.touched[e], w.shared = true, append(w.shared, e) }
-		fitting := w.fitting()
+	if w.repeated = nil; t.UsesSNAT() {
+		fitting, add := w.fitting(), func(e element) { w.touched[e], w.repeated = true, append(w.repeated, e) }
 		sharedElements(fitting, add)
 		sameServiceElements(fitting, add)
 	}
@@ -70,8 +69,8 @@ func (w *writer) follow(t ipvs.Table) {
 func sameServiceElements(t ipvs.Table, add func(element)) {
 	for s := range t.Services() {
 		if k := s.Key; !s.SNAT.IsZero() && !k.IsList() {
-			key := address(k.Addr) + port(k.Port)
-			add(element{place: place{familyOf(k.Family).sameService, key + key}})
+			end := address(k.Addr) + port(k.Port)
+			add(element{place: place{familyOf(k.Family).sameService, end + protocol(k.Protocol) + end}})
 		}
 	}
 }

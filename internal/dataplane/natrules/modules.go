@@ -11,6 +11,7 @@ import (
 
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
+	"golang.org/x/sys/unix"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/linux/nft"
 )
@@ -81,7 +82,13 @@ func (f *family) missing(s shape) (list missingModules) {
 	}
 	// The kernel may well refuse an expression without its rule, but with another error.
 	maps.DeleteFunc(trials, func(_ string, ch nft.Chain) bool { return !errors.Is(try(ch), os.ErrNotExist) })
-	return slices.Collect(maps.Keys(trials))
+	list = slices.Collect(maps.Keys(trials))
+
+	// This option is no module, but a part of nft_ct.
+	if s.has(f.snat) && errors.Is(try(nft.Chain{Chain: &nftables.Chain{Table: table, Name: "trial"}, Rules: []rule{{setEvents}}}), unix.EOPNOTSUPP) {
+		list = append(list, "the events of conntrack (CONFIG_NF_CONNTRACK_EVENTS)")
+	}
+	return list
 }
 
 func mayLackModule(err error) bool { return errors.Is(err, os.ErrNotExist) || nft.IsUnsupported(err) }

@@ -221,9 +221,11 @@ func TestKernelPackets(t *testing.T) {
 				translated("tcp://@9.100:80", "@9.21:8080"), translated("udp://@9.100:53", "@9.21:5353"), translated("tcp+udp://@9.100:82,7000-7999", "@9.21"),
 				translated("tcp://@9.100:81", "@9.11:8081"), translated("udp://@9.100:54", "@9.22:5353"), translated("udp://@9.100:55", "@2.11:5355"),
 				translated("tcp://@9.103:81", "@9.11:8081"), translated("tcp://@9.103:8081-8082", "@9.11"), // another director has this VIP
+				translated("tcp://@9.22:88", "@9.21:88"), // and a server stands for the owner of this one
 				`{service: "udp://@9.22:54", destinations: [{address: "@9.21"}]}`,
 				`{service: "udp://@9.100:20000-20009", destinations: [{address: "@9.22"}]}`,
 			)
+			l.testEvents()
 			dns := l.listen("server", "@9.21:5353")
 			l.testTranslation(dns)
 			l.testLists()

@@ -37,6 +37,7 @@ func TestKernelPool(t *testing.T) {
 				for _, c := range open {
 					l.download(c[0], c[1])
 				}
+				l.reports(route{"client", "@9.100:80", "server", "@9.21:80"}, ending{}, true)
 			}
 
 			// Services and servers take turns, so a counter would give each server only some of the addresses.

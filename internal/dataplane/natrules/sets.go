@@ -46,12 +46,10 @@ type family struct {
 	requests, replies portSet
 	requestMarks      *nftables.Set
 
-	// A rule cannot compare two values, so these have each server twice.
-	samePort *nftables.Set // with its port
-	sameHost *nftables.Set // after the address of its list
-
-	// sameService has each service with SNAT and a single port twice.
-	sameService *nftables.Set
+	// A rule cannot compare two values, so these have each value twice.
+	samePort    *nftables.Set // a server with its port
+	sameHost    *nftables.Set // a server, after the address of its list
+	sameService *nftables.Set // a service with SNAT that is no list, around its protocol
 
 	// The kernel fills stale, flooded, awaited and missed, and all these expire.
 	stale   *nftables.Set // conntrack entries that the Keeper must delete: protocol, client and service
@@ -113,7 +111,7 @@ func newFamily(of nftables.TableFamily, address nftables.SetDatatype, from uint3
 	}
 	f.snat, f.direct, f.tracked, f.answers = ports("translated"), ports("direct"), ports("tracked"), ports("answers")
 	f.servers, f.samePort, f.sameHost = set("servers", address, address), set("same-port", address, port, address, port), set("same-host", address, address, address)
-	f.sameService = set("same-service", address, port, address, port)
+	f.sameService = set("same-service", address, port, protocol, address, port)
 	f.directPorts = set("direct-ports", port)
 	f.stale = filledByKernel(set("stale", protocol, address, port, address, port), maxStale, 5*time.Second)
 	f.full = set("full", protocol)

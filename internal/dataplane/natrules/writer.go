@@ -19,10 +19,10 @@ const maxVerified = 1000
 type writer struct {
 	nft nft.Client
 
-	table   ipvs.Table
-	tally   natsets.Tally    // its elements
-	shared  []element        // those beside tally
-	touched map[element]bool // whether table needs each element, where contents may not show that yet
+	table    ipvs.Table
+	tally    natsets.Tally    // its elements
+	repeated []element        // those beside tally
+	touched  map[element]bool // whether table needs each element, where contents may not show that yet
 
 	// exempt has further elements once firewalld was found. searched is the last time that it was looked for.
 	exempt    natsets.Tally
