@@ -63,6 +63,9 @@ func (s *Sync) compareTranslations(ctx context.Context, id, stream string, slots
 // Leaving begins a planned move from this host. It returns when the translations that wait are on their way, or ctx ends.
 func (s *Sync) Leaving(ctx context.Context) { s.translations.Drain(ctx) }
 
+// StandBy says whether this host neither has nor expects a lease; see natsync.Keeper.StandBy.
+func (s *Sync) StandBy(standby bool) { s.translations.StandBy(standby) }
+
 // Arriving begins a planned move to this host. It does not block.
 func (s *Sync) Arriving() { s.translations.Arrive() }
 

@@ -48,6 +48,7 @@ type Connections interface {
 	Warm(inTouch bool) (warm bool, waits string)
 	Leaving(ctx context.Context)
 	Arriving()
+	StandBy(standby bool)
 	HandOverSlot(ctx context.Context, id slot.ID, next string, limit time.Duration) (complete bool)
 	Flush(ctx context.Context, next string) (confirmed bool)
 	Report(r role.Role) connsync.Report

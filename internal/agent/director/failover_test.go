@@ -64,7 +64,18 @@ func (r *routedPath) Status() vip.Status {
 }
 
 // fakeConnections are always in sync, and record where they come from.
-type fakeConnections struct{ source atomic.Value }
+type fakeConnections struct {
+	source  atomic.Value
+	standby atomic.Bool
+	called  func() // by StandBy, before it takes effect; may be nil
+}
+
+func (c *fakeConnections) StandBy(standby bool) {
+	if c.called != nil {
+		c.called()
+	}
+	c.standby.Store(standby)
+}
 
 func (c *fakeConnections) Follow(active string, _ syncd.Role) bool {
 	c.source.Store(active)
@@ -138,7 +149,13 @@ func (f logFollower) Ruling() *servers.Ruling {
 func TestFailoverOnAnotherPath(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		path, connections := &routedPath{}, &fakeConnections{}
-		d, node := startStandby(t, memkernel.New(), path, connections)
+		d, node := startStandby(t, memkernel.New(), path, connections, func(c *Config) {
+			connections.called = func() {
+				if r := c.Role.Get(); connections.standby.Load() && (r.Active || r.Prepared) {
+					t.Errorf("the connections stand by in the role %+v", r)
+				}
+			}
+		})
 		expect := func(what string, want bool) {
 			t.Helper()
 			time.Sleep(time.Second)
@@ -149,8 +166,8 @@ func TestFailoverOnAnotherPath(t *testing.T) {
 			}
 		}
 		expect("standby", false)
-		if source := connections.source.Load(); source != "d3" {
-			t.Errorf("the standby copies the connections of %v", source)
+		if source := connections.source.Load(); source != "d3" || !connections.standby.Load() {
+			t.Errorf("the standby copies the connections of %v; they stand by: %t", source, connections.standby.Load())
 		}
 		node.Elect("d1", "d1")
 		expect("elected, without a lease", false)
@@ -164,6 +181,14 @@ func TestFailoverOnAnotherPath(t *testing.T) {
 		d.Owner().Hold(0)
 		if err := d.Owner().Release(t.Context(), "d2"); err != nil {
 			t.Error(err)
+		}
+
+		table := ipvs.Document{Groups: ipvs.Groups{{Name: "web", VIPs: []netip.Addr{netip.MustParseAddr("10.9.0.101")}}}}
+		if _, err := node.Replica.Write(t.Context(), api.Write{ID: "b", Replace: &table, AllowDeletes: new(1), Wait: api.WaitNone}); err != nil {
+			t.Fatal(err)
+		}
+		if synctest.Wait(); connections.standby.Load() {
+			t.Error("the connections stand by, although the lease of a group can arrive")
 		}
 	})
 }

@@ -129,6 +129,10 @@ func (f *follower) update() roleState {
 	f.next = f.next.In(s.mayOwn(), state.Term, boottime.Now())
 	f.next.Owns = f.next.Slots.InUse().With(slot.Default, f.next.Active) // groups wait for no daemon: all directors run both
 	f.next.Prepared = s.leads && s.daemons
+
+	// This comes before the role, without which the fence admits nothing. The lease of a group can arrive at any time, and
+	// so can an address that another program manages.
+	f.connections.StandBy(s.role() == syncd.Standby && f.next.Owns.Groups() == 0 && f.path.TakesVIPs())
 	f.role.Set(f.next)
 	for id := range (owned ^ f.next.Owns).All() {
 		f.owners[id].push()

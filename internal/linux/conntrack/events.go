@@ -28,7 +28,7 @@ type Batch struct {
 	Mark   uint32 // a number given to Events.Mark: all earlier events have been read or are Lost; 0 = none
 }
 
-// Events reads the changes of translations. One goroutine may read while others call Mark and Close.
+// Events reads the changes of translations. One goroutine may read while others call the other methods.
 type Events struct {
 	socket   *socket
 	bell     *os.File // an epoll instance, which has the socket only while Read waits
@@ -53,6 +53,21 @@ func (t *Table) Listen() (*Events, error) {
 	}
 	_ = unix.SetNonblock(bell, true) // otherwise Read fails
 	return &Events{socket: s, bell: os.NewFile(uintptr(bell), "conntrack events")}, nil
+}
+
+// OnlyDeletions leaves the groups for new and changed entries, or joins them again. The kernel builds no event for a group
+// that has no member in any network namespace. Events that wait can still be read.
+func (e *Events) OnlyDeletions(only bool) error {
+	option := unix.NETLINK_ADD_MEMBERSHIP
+	if only {
+		option = unix.NETLINK_DROP_MEMBERSHIP
+	}
+	return control(e.socket.raw, func(fd int) error {
+		return errors.Join(
+			unix.SetsockoptInt(fd, unix.SOL_NETLINK, option, unix.NFNLGRP_CONNTRACK_NEW),
+			unix.SetsockoptInt(fd, unix.SOL_NETLINK, option, unix.NFNLGRP_CONNTRACK_UPDATE),
+		)
+	})
 }
 
 // Mark asks for a Batch with that number, which follows all events so far. It does not come if events are being lost.

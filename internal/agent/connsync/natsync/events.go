@@ -3,6 +3,7 @@ package natsync
 import (
 	"context"
 	"errors"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -30,6 +31,43 @@ type listener struct {
 	marks, sent atomic.Uint32 // the newest mark, and the newest up to which the events have been sent
 	losses      atomic.Uint32
 	sentAnother notify.Change
+
+	mu            sync.Mutex // held only while the socket joins or leaves groups
+	onlyDeletions bool
+}
+
+// StandBy says whether this host neither has nor expects a lease. The call with false must return before the host accepts a
+// packet for a VIP, also a relayed one. One goroutine calls it. It waits for no other work of k.
+func (k *Keeper) StandBy(standby bool) {
+	if standby {
+		k.standbySince.CompareAndSwap(0, int64(k.now()))
+		return
+	}
+
+	k.standbySince.Store(0)
+	k.subscribe()
+}
+
+// subscribe spares a standby's kernel the events about the copies that k writes. A former owner listens for moveTime more,
+// because its last packets may still make entries. Deletions always count; see restore.
+func (k *Keeper) subscribe() {
+	l := k.events.Load()
+	if l == nil { // a new one hears everything
+		return
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+
+	since := time.Duration(k.standbySince.Load())
+	only := since != 0 && k.now()-since >= moveTime
+	if only == l.onlyDeletions {
+		return
+	}
+
+	l.onlyDeletions = only
+	if l.OnlyDeletions(only) != nil {
+		_ = l.Close() // listen reports that, replaces it, and tells the others of the gap
+	}
 }
 
 // listen makes sure that the events are being read.

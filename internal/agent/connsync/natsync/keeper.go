@@ -75,6 +75,7 @@ type Keeper struct {
 
 	leaving, arriving atomic.Int64 // until when a planned move from or to this host may last, since boot
 	moves             notify.Ping  // one has begun
+	standbySince      atomic.Int64 // since boot; 0 = this host may own a VIP; StandBy writes it
 
 	mu     sync.Mutex // held for one batch of entries, and never while the network is used
 	kernel Kernel     // nil = not open
@@ -237,6 +238,7 @@ func (k *Keeper) Run(ctx context.Context) error {
 			continue
 		}
 		k.resume(v.slots.InUse())
+		k.subscribe()
 
 		f, _ := k.count() // tend reports a failure
 		told = min(told, f.halfOpen)

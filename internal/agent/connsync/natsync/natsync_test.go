@@ -164,6 +164,35 @@ func TestKernelPlannedMove(t *testing.T) {
 	next.has("after the move", old, relayed, udp(4, 2004))
 }
 
+// A standby hears only of deletions, from the end of its last move until it expects a lease.
+func TestKernelStandbyListensWhenItMust(t *testing.T) {
+	d1, d2, d3 := newLab(t)
+	copied, last, unheard, relayed := tcp(1, 2001), tcp(2, 2002), tcp(3, 2003), tcp(4, 2004)
+	d1.open(copied)
+
+	d3.StandBy(true)
+	d3.subscribe()
+	d3.open(last)
+	d2.has("just after a tenure", copied, last)
+
+	d3.skip(moveTime)
+	d3.pass()
+	d3.open(unheard)
+	d3.end(copied)
+	d2.has("later", copied, last)
+	d3.has("after a deletion", copied, last, unheard)
+
+	d3.StandBy(false)
+	d3.open(relayed)
+	d2.has("before the next lease", copied, last, relayed)
+
+	// The copies from the quiet time have their events too.
+	d1.hold(0)
+	d3.hold(ordinary)
+	d3.open(closed(copied))
+	d2.has("with the lease", closed(copied), last, relayed)
+}
+
 // The records of a move count by their own age, and not by that of an earlier move.
 func TestKernelMoveSoonAfterAnother(t *testing.T) {
 	former, _, next := newLab(t)

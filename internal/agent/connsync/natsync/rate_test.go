@@ -208,7 +208,12 @@ func TestKernelLateRecordsHitNoOther(t *testing.T) {
 
 // BenchmarkTake is a standby's work for twenty connections, each with a record for its start, its end and its deletion.
 func BenchmarkTake(b *testing.B) {
-	_, _, d3 := newLab(b)
+	d1, d2, d3 := newLab(b)
+	d1.stop() // the kernel builds events for the listeners of all namespaces
+	d2.stop()
+	d3.StandBy(true)
+	d3.pass()
+
 	var messages [3][]byte
 	for i := range 20 {
 		one := tcp(2000+i, 3000+i)
