@@ -14,8 +14,9 @@ import (
 // therefore set it, or a FIN would silence the packet after it. The chains for input, forward and output all choose these
 // packets by their entry alone, so no direction and no route can be left out.
 //
-// A FIN on another processor can still silence the end of a connection, which the next comparison then repairs. It
-// cannot hide a new entry, a complete handshake, a deletion, or a change through netlink: each has a bit in both masks.
+// A FIN can still silence the end of a connection, if it meets the last ACK on another processor, or follows one that was
+// dropped here. The next comparison repairs that. It cannot hide a new entry, a complete handshake, a deletion, or a change
+// through netlink: each has a bit in both masks.
 
 // Bits of the events that a conntrack entry reports.
 const (
