@@ -28,9 +28,9 @@ func (e *entry) read(message []byte) bool {
 	for kind, value := range attributes(message[nl.SizeofNfgenmsg:]) {
 		switch kind {
 		case nl.CTA_TUPLE_ORIG:
-			e.flow.Forward = readTuple(value)
+			readTuple(&e.flow.Forward, value)
 		case nl.CTA_TUPLE_REPLY:
-			e.flow.Reverse = readTuple(value)
+			readTuple(&e.flow.Reverse, value)
 		case nl.CTA_STATUS:
 			e.status = number(value)
 		case nl.CTA_TIMEOUT:
@@ -62,8 +62,21 @@ func (e *entry) readTCP(list []byte) {
 	}
 }
 
-func readTuple(tuple []byte) (t vlink.IPTuple) {
-	for kind, value := range attributes(find(tuple, nl.CTA_TUPLE_IP)) {
+// readTuple fills t, which must be empty. It passes over each attribute once, because a busy director reads three events
+// for each connection.
+func readTuple(t *vlink.IPTuple, tuple []byte) {
+	for kind, value := range attributes(tuple) {
+		switch kind {
+		case nl.CTA_TUPLE_IP:
+			readAddresses(t, value)
+		case nl.CTA_TUPLE_PROTO:
+			readPorts(t, value)
+		}
+	}
+}
+
+func readAddresses(t *vlink.IPTuple, list []byte) {
+	for kind, value := range attributes(list) {
 		switch kind {
 		case nl.CTA_IP_V4_SRC, nl.CTA_IP_V6_SRC:
 			t.SrcIP = value
@@ -71,15 +84,23 @@ func readTuple(tuple []byte) (t vlink.IPTuple) {
 			t.DstIP = value
 		}
 	}
-	protocol := find(tuple, nl.CTA_TUPLE_PROTO)
-	if number := find(protocol, nl.CTA_PROTO_NUM); len(number) == 1 {
-		t.Protocol = number[0]
+}
+
+func readPorts(t *vlink.IPTuple, list []byte) {
+	var from, to []byte
+	for kind, value := range attributes(list) {
+		switch {
+		case kind == nl.CTA_PROTO_NUM && len(value) == 1:
+			t.Protocol = value[0]
+		case kind == nl.CTA_PROTO_SRC_PORT:
+			from = value
+		case kind == nl.CTA_PROTO_DST_PORT:
+			to = value
+		}
 	}
-	from, to := find(protocol, nl.CTA_PROTO_SRC_PORT), find(protocol, nl.CTA_PROTO_DST_PORT)
 	if (t.Protocol == unix.IPPROTO_TCP || t.Protocol == unix.IPPROTO_UDP) && len(from) == 2 && len(to) == 2 {
 		t.SrcPort, t.DstPort = binary.BigEndian.Uint16(from), binary.BigEndian.Uint16(to)
 	}
-	return t
 }
 
 // number returns the value of an attribute with 32 bits, or 0.

@@ -13,6 +13,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/linux/host"
 	"github.com/ipvs-ha/ipvs-ha/internal/model/slot"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
 const (
@@ -146,10 +147,20 @@ func (k *Keeper) records(events []conntrack.Event, places map[key]int) (records 
 	clear(places)
 	v, now := k.view.Load(), k.now()
 	held := k.holding(v.translating())
+
+	var last struct { // most events belong to the same service as the one before
+		target
+		service *ipvs.Service
+		owner   bool
+	}
 	for _, e := range events {
-		if !v.has(e.Translation) {
+		if to := (target{e.Protocol, e.Service}); to != last.target {
+			last.target, last.service, last.owner = to, v.table.ServiceFor(ipvs.Protocol(e.Protocol), e.Service), held.Has(v.slot(e.Translation))
+		}
+		if !v.translates(last.service, e.Source.Addr()) {
 			continue
 		}
+
 		if e.New {
 			k.meter.count(target{e.Protocol, e.Server})
 		}
@@ -159,7 +170,7 @@ func (k *Keeper) records(events []conntrack.Event, places map[key]int) (records 
 		if e.HalfOpen() && k.handshakes.flood(now) {
 			continue
 		}
-		r, tell := k.handle(e, held.Has(v.slot(e.Translation)))
+		r, tell := k.handle(e, last.owner)
 		if !tell {
 			continue
 		}

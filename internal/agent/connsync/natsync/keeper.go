@@ -163,9 +163,12 @@ func newServices(t ipvs.Table) *services {
 // has reports whether t is from a service with source NAT, and not from another program's rule. Its source may be one
 // that the service had earlier.
 func (s *services) has(t conntrack.Translation) bool {
-	service := s.table.ServiceFor(ipvs.Protocol(t.Protocol), t.Service)
-	return !t.Foreign && service != nil && !service.SNAT.IsZero() &&
-		(s.vips()[t.Source.Addr()] || slices.Contains(service.SourceAddresses(), t.Source.Addr()))
+	return !t.Foreign && s.translates(s.table.ServiceFor(ipvs.Protocol(t.Protocol), t.Service), t.Source.Addr())
+}
+
+// translates reports whether a service, which may be nil, can have given a connection that source.
+func (s *services) translates(service *ipvs.Service, source netip.Addr) bool {
+	return service != nil && !service.SNAT.IsZero() && (s.vips()[source] || slices.Contains(service.SourceAddresses(), source))
 }
 
 func (s *services) udpTimeout() time.Duration {
