@@ -18,9 +18,9 @@ import (
 var ofOtherNAT = one(status.hasAny(destinationNAT), accept)
 
 // answerChains correct the answers that IPVS has seen. Those to and from this host's programs must go to local.
-func (f *family) answerChains(s shape, events nft.Chain) (all []nft.Chain, local nft.Chain) {
+func (f *family) answerChains(s shape, events eventRules) (all []nft.Chain, local nft.Chain) {
 	e, tcp := f.ends(), transport.is(unix.IPPROTO_TCP)
-	restore := f.chain("restore-source", f.sourceFromConntrack())
+	restore := f.chain("restore-source", one(translatedTCP, jumpTo(events.likely)), f.sourceFromConntrack())
 	restored := nft.GoTo(restore.Chain)
 	local = f.chain("local-answer", ofOtherNAT, f.snat.rules(nil, e.from, restored), forEachProtocol(f.snat.rules(nil, e.service, restored)))
 
@@ -35,9 +35,9 @@ func (f *family) answerChains(s shape, events nft.Chain) (all []nft.Chain, local
 		forEachProtocol(f.snat.rules(nil, e.service, nft.Drop)),               // IPVS has no entry, so the translation is stale
 	)
 	check := f.hook("check-answers", nftables.ChainHookForward, afterIPVS,
-		one(translatedTCP, hasItsSource, nft.GoTo(events.Chain)), // one look-up for both questions
-		f.chooseEvents(events),
+		one(translatedTCP, hasItsSource, nft.GoTo(events.certain.Chain)), // one look-up for both questions
 		one(isReply, nft.GoTo(routed.Chain)),
+		events.choose, // a standby routes these requests to the owner
 	)
 
 	all = []nft.Chain{restore, local, routed, check}

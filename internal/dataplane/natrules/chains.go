@@ -39,9 +39,9 @@ func (f *family) chains(s shape, a allowance, own Share) (all []nft.Chain) {
 		all = append(all, f.untrackChains()...)
 	}
 	if s.has(f.snat) {
-		admit, events := f.admitChain(a), f.eventChain()
+		admit, events := f.admitChain(a), f.eventRules()
 		answers, local := f.answerChains(s, events)
-		all = slices.Concat(all, []nft.Chain{admit, events}, answers, f.natChains(own),
+		all = slices.Concat(all, []nft.Chain{admit, events.certain, events.likely}, answers, f.natChains(own),
 			f.guardChains(admit, local, events), f.checkChains(admit, events), f.ownServerChains(local))
 	}
 	return f.matchable(all, s)
@@ -122,7 +122,7 @@ func (f *family) ownServerChains(localAnswer nft.Chain) []nft.Chain {
 
 // guardChains drop what arrives without a conntrack entry and cannot get one. The host must not reset or reject the
 // packet of a server: another director may have its entry, as in a planned move. Nor may IPVS take it for a new connection.
-func (f *family) guardChains(admit, localAnswer, events nft.Chain) []nft.Chain {
+func (f *family) guardChains(admit, localAnswer nft.Chain, events eventRules) []nft.Chain {
 	e := f.ends()
 	known := []rule{join(status.hasAny(confirmed), accept), join(untracked, accept)}
 	fromServer, answer := in(f.servers, e.to.address, e.from.address), end{e.to.address, e.from.port}
@@ -146,7 +146,7 @@ func (f *family) guardChains(admit, localAnswer, events nft.Chain) []nft.Chain {
 			one(fromServer, nft.GoTo(early.Chain)),
 		),
 		f.hook("late-guard", nftables.ChainHookInput, afterIPVS,
-			f.chooseEvents(events),
+			events.choose,
 			one(isReply, notLoopback(expr.MetaKeyIIFTYPE), nft.GoTo(localAnswer.Chain)),              // own-server has had the others
 			f.snat.rules(join(status.hasAny(sourceNAT), isRequest), e.to, nft.GoTo(forgotten.Chain)), // IPVS has not taken it
 			known,
@@ -173,10 +173,11 @@ func (f *family) forgottenChain() nft.Chain {
 
 // checkChains stop packets about which IPVS and conntrack disagree, because one of them has lost a connection. The
 // source port of an entry may belong to another client on any other server than the one that the entry names.
-func (f *family) checkChains(admit, events nft.Chain) []nft.Chain {
+func (f *family) checkChains(admit nft.Chain, events eventRules) []nft.Chain {
 	e := f.ends()
 	begins := status.hasNone(confirmed)
 	unmatched := f.chain("unmatched",
+		events.choose,
 		one(fromThisHost, accept),
 		// In the middle of a connection, a new port could only be wrong.
 		one(begins, tcpFlags(syn, 0), reset),
@@ -186,11 +187,13 @@ func (f *family) checkChains(admit, events nft.Chain) []nft.Chain {
 		one(nft.Drop),
 	)
 	ofService := forEachProtocol(f.snat.rules(isRequest, e.service, nft.GoTo(unmatched.Chain)))
+	toItsServer := in(f.samePort, e.to.address, e.to.port, e.server.address, e.server.port)
 	compare := f.chain("compare",
-		f.chooseEvents(events),
-		forEachProtocol(one(in(f.samePort, e.to.address, e.to.port, e.server.address, e.server.port), accept)),
+		one(transport.is(unix.IPPROTO_TCP), toItsServer, nft.GoTo(events.likely.Chain)),
+		one(transport.is(unix.IPPROTO_UDP), toItsServer, accept),
 		forEachProtocol(one(in(f.samePort, e.to.address, e.to.port, e.to.address, e.to.port), isRequest, nft.GoTo(unmatched.Chain))), // its server may be in a list too
-		one(in(f.sameHost, e.service.address, e.to.address, e.server.address), accept),
+		one(in(f.sameHost, e.service.address, e.to.address, e.server.address), nft.GoTo(events.likely.Chain)),
+		events.choose,
 		ofService,
 	)
 	return []nft.Chain{

@@ -11,8 +11,8 @@ import (
 // only after the kernel has built the event, so these rules keep it from building them.
 //
 // The mask of events belongs to the conntrack entry, and the kernel applies it after a packet's last chain. Each packet must
-// therefore set it, or a FIN would silence the packet after it. The chains for input, forward and output all choose these
-// packets by their entry alone, so no direction and no route can be left out.
+// therefore set it, or a FIN would silence the packet after it. Only the translated TCP connections of the services are ever
+// silenced, and each way on which the chains for input, forward and output accept their packets leads through eventRules.
 //
 // A FIN can still silence the end of a connection, if it meets the last ACK on another processor, or follows one that was
 // dropped here. The next comparison repairs that. It cannot hide a new entry, a complete handshake, a deletion, or a change
@@ -29,23 +29,27 @@ const (
 
 var setEvents = &expr.Ct{Key: expr.CtKeyEVENTMASK, SourceRegister: true, Register: nft.Register}
 
-// eventChain sets the mask for a packet of TCP. It has no verdict.
-func (f *family) eventChain() nft.Chain {
+// translatedTCP matches the packets of TCP connections that have got another source, and no other program's DNAT.
+var translatedTCP = join(transport.is(unix.IPPROTO_TCP), status.and(native(sourceNAT|destinationNAT)).is(native(sourceNAT)...))
+
+// eventRules are the ways in which a packet sets the mask. None has a verdict.
+type eventRules struct {
+	certain nft.Chain // for a translated connection of a service
+	choose  []rule    // for any packet
+
+	// likely is for a packet that another look-up has tied to a service or its server. It spares most packets those of choose.
+	likely nft.Chain
+}
+
+func (f *family) eventRules() eventRules {
 	report := func(events uint32) rule {
-		return rule{&expr.Immediate{Register: nft.Register, Data: native(events)}, setEvents}
+		return rule{&expr.Immediate{Register: nft.Register, Data: native(events)}, setEvents, &expr.Verdict{Kind: expr.VerdictReturn}}
 	}
-	opensOrCloses := join(transport.is(unix.IPPROTO_TCP), flags.and([]byte{syn | fin}).isNot(0))
+	midway := one(tcpFlags(syn|fin, 0), report(allEvents))
 
-	return f.chain("events",
-		one(opensOrCloses, report(allEvents&^(onReply|onState)), rule{&expr.Verdict{Kind: expr.VerdictReturn}}),
-		one(report(allEvents)),
-	)
+	certain := f.chain("events", midway, one(report(allEvents&^(onReply|onState))))
+	choose := f.snat.rules(translatedTCP, f.ends().service, jumpTo(certain))
+	return eventRules{certain: certain, choose: choose, likely: f.chain("likely-events", midway, choose)}
 }
 
-// translatedTCP matches the packets of TCP connections that have got another source.
-var translatedTCP = join(transport.is(unix.IPPROTO_TCP), status.hasAny(sourceNAT))
-
-// chooseEvents returns the rules that take the translated connections of the services through events.
-func (f *family) chooseEvents(events nft.Chain) []rule {
-	return f.snat.rules(translatedTCP, f.ends().service, rule{&expr.Verdict{Kind: expr.VerdictJump, Chain: events.Name}})
-}
+func jumpTo(to nft.Chain) rule { return rule{&expr.Verdict{Kind: expr.VerdictJump, Chain: to.Name}} }
