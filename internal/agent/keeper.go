@@ -76,6 +76,8 @@ func (k *defaultOnly) RelayTranslated(ctx context.Context, id slot.ID, to []vip.
 	return k.Relay(ctx, to)
 }
 
+func (k *defaultOnly) RelayFlows(context.Context, slot.ID) error { return errors.ErrUnsupported }
+
 func (k *defaultOnly) ReceiveSlot(ctx context.Context, id slot.ID, from []vip.Uplink) ([]vip.Uplink, error) {
 	if id != slot.Default {
 		return nil, errNoGroups

@@ -151,7 +151,7 @@ func New(c Config) *Director {
 			slot: id, path: c.Path, role: c.Role, length: d.cfg.Cluster.Timings().Lease,
 			fitness: func() cluster.Fitness { return d.explainedFitness(new(d.share(d.hostState(d.role.Get()), id))) },
 			record:  c.Record, handOver: c.Connections.HandOverSlot, flush: c.Connections.Flush, leased: d.wake.Tell, sources: d.sources,
-			leaving: c.Connections.Leaving, arriving: c.Connections.Arriving,
+			leaving: c.Connections.Leaving, arriving: c.Connections.Arriving, balancesUDP: d.balancesUDP,
 		}
 	}
 	return d

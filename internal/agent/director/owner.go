@@ -18,6 +18,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/dataplane/vip"
 	"github.com/ipvs-ha/ipvs-ha/internal/linux/boottime"
 	"github.com/ipvs-ha/ipvs-ha/internal/model/slot"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
 // releaseTimeout is how long a planned handover waits for the fence to shut. After that, the
@@ -43,6 +44,8 @@ type owner struct {
 	fitness func() cluster.Fitness
 	record  func(slot.ID, cluster.Tenure)
 	sources func() []netip.Addr // of SNAT
+	// balancesUDP reports whether IPVS may have UDP flows.
+	balancesUDP func() bool
 	// handOver gives the connections that the next owner does not know yet to the node with that
 	// id, and reports whether it gave all of them within limit.
 	handOver func(ctx context.Context, id slot.ID, next string, limit time.Duration) bool
@@ -109,8 +112,8 @@ func (o *owner) Hold(until time.Duration) {
 }
 
 // Leave implements cluster.Owner. First it makes this host relay new connections to the next owner.
-// Then it tells the next owner about the connections that the next owner does not know yet. This host
-// serves them until Release. If the next owner cannot receive relayed packets, Leave does neither.
+// Then it tells the next owner about the connections that the next owner does not know yet, and repeats both steps for UDP
+// flows. This host serves them until Release. If the next owner cannot receive relayed packets, Leave does nothing.
 func (o *owner) Leave(ctx context.Context, next string) {
 	o.handedOver.Store(false)
 	// The next owner must know the ports in use before it chooses any, and only a lease lets this host report an end.
@@ -121,19 +124,43 @@ func (o *owner) Leave(ctx context.Context, next string) {
 	if !o.path.Relay(ctx, o.slot, next, o.sources()) {
 		return
 	}
+	o.handedOver.Store(true)
+	if o.handOverConnections(ctx, next) && o.balancesUDP() {
+		o.handOverFlows(ctx, next)
+	}
+}
+
+// handOverConnections reports whether the next owner knows the connections and flows from before the relay.
+func (o *owner) handOverConnections(ctx context.Context, next string) bool {
+	end, _ := ctx.Deadline()
 	limit := min(time.Until(end)*3/4, maxHandOver) // a busy host must still relay all packets before its lease ends
 	lingered := time.After(min(limit, maxLinger))
-	o.handedOver.Store(true)
 	if o.handOver(ctx, o.slot, next, limit) {
-		return
+		return true
 	}
+
 	// The table is too large to find the handshakes in progress, or next cannot confirm a flush. New TCP connections
 	// already go to the next owner, so waiting lets the handshakes finish.
 	o.linger(ctx, lingered)
-	ctx, cancel := context.WithTimeout(ctx, min(time.Until(end)/2, maxLinger))
+	ctx, cancel := context.WithTimeout(ctx, lastWait(end))
 	defer cancel()
-	o.flush(ctx, next)
+	return o.flush(ctx, next)
 }
+
+// handOverFlows makes this host open no further UDP flow, and gives the next owner those that it has opened during the relay.
+func (o *owner) handOverFlows(ctx context.Context, next string) {
+	end, _ := ctx.Deadline()
+	limit := lastWait(end)
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+
+	if o.path.RelayFlows(ctx, o.slot) && !o.flush(ctx, next) && ctx.Err() == nil {
+		o.handOver(ctx, o.slot, next, limit) // without prompt sync, only a list has them
+	}
+}
+
+// lastWait limits a wait for the next owner, so that time remains before end.
+func lastWait(end time.Time) time.Duration { return min(time.Until(end)/2, maxLinger) }
 
 // linger returns at the time that end gives, or when this host stops serving.
 func (o *owner) linger(ctx context.Context, end <-chan time.Time) {
@@ -218,6 +245,16 @@ func (d *Director) sources() []netip.Addr {
 		}
 	}
 	return slices.Collect(maps.Keys(found))
+}
+
+// balancesUDP reports whether a service takes UDP. A firewall mark may stand for any protocol.
+func (d *Director) balancesUDP() bool {
+	for s := range d.replica.Merged().Services() {
+		if s.Key.Has(ipvs.UDP) || s.Key.FWMark != 0 {
+			return true
+		}
+	}
+	return false
 }
 
 // ExpectSlots notes that this director has passed the gate of a planned move. It is then Fitness.Patient before it has the

@@ -25,12 +25,14 @@ type fakePath struct {
 	until    time.Duration
 	prepared bool
 	relay    func() bool
+	flows    func() bool
 	changed  notify.Change
 }
 
 func (p *fakePath) TakesVIPs() bool                                           { return true }
 func (p *fakePath) Prepared(slot.ID) bool                                     { return p.prepared }
 func (p *fakePath) Relay(context.Context, slot.ID, string, []netip.Addr) bool { return p.relay() }
+func (p *fakePath) RelayFlows(context.Context, slot.ID) bool                  { return p.flows() }
 func (p *fakePath) Changed() <-chan struct{}                                  { return p.changed.Next() }
 
 func (p *fakePath) Serve(_ slot.ID, until time.Duration) { p.until = until }
@@ -103,9 +105,10 @@ func TestOwnerHandsOverOnce(t *testing.T) {
 	for relays, want := range map[bool]string{true: "drain relay hand-over left", false: "drain relay left hand-over"} {
 		var steps []string
 		o := &owner{
-			leaving: func(context.Context) { steps = append(steps, "drain") },
-			sources: func() []netip.Addr { return nil },
-			path:    &fakePath{relay: func() bool { steps = append(steps, "relay"); return relays }},
+			leaving:     func(context.Context) { steps = append(steps, "drain") },
+			sources:     func() []netip.Addr { return nil },
+			balancesUDP: func() bool { return false },
+			path:        &fakePath{relay: func() bool { steps = append(steps, "relay"); return relays }},
 			handOver: func(context.Context, slot.ID, string, time.Duration) bool {
 				steps = append(steps, "hand-over")
 				return true
@@ -138,11 +141,12 @@ func TestOwnerLingers(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			var flushed time.Time
 			o := &owner{
-				leaving:  func(context.Context) {},
-				sources:  func() []netip.Addr { return nil },
-				flush:    func(context.Context, string) bool { flushed = time.Now(); return true },
-				path:     &fakePath{serves: true, relay: func() bool { return true }},
-				handOver: func(context.Context, slot.ID, string, time.Duration) bool { return complete },
+				leaving:     func(context.Context) {},
+				sources:     func() []netip.Addr { return nil },
+				balancesUDP: func() bool { return false },
+				flush:       func(context.Context, string) bool { flushed = time.Now(); return true },
+				path:        &fakePath{serves: true, relay: func() bool { return true }},
+				handOver:    func(context.Context, slot.ID, string, time.Duration) bool { return complete },
 			}
 			ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
 			defer cancel()
@@ -154,6 +158,40 @@ func TestOwnerLingers(t *testing.T) {
 				t.Error("the connections that were established meanwhile were not flushed")
 			}
 		})
+	}
+}
+
+// TestOwnerHandsOverFlowsLast: UDP flows are relayed only when the next owner knows the older ones, and a flush follows.
+func TestOwnerHandsOverFlowsLast(t *testing.T) {
+	for _, c := range []struct {
+		lists, flushes, relays bool
+		want                   string
+	}{
+		{true, true, true, "relay hand-over flows flush"},
+		{false, true, true, "relay hand-over flush flows flush"},
+		{true, false, true, "relay hand-over flows flush hand-over"},
+		{false, false, true, "relay hand-over flush"},
+		{true, true, false, "relay hand-over flows"},
+	} {
+		var steps []string
+		step := func(name string, result bool) bool { steps = append(steps, name); return result }
+		o := &owner{
+			leaving:     func(context.Context) {},
+			sources:     func() []netip.Addr { return nil },
+			balancesUDP: func() bool { return true },
+			path:        &fakePath{relay: func() bool { return step("relay", true) }, flows: func() bool { return step("flows", c.relays) }},
+			handOver:    func(context.Context, slot.ID, string, time.Duration) bool { return step("hand-over", c.lists) },
+			flush:       func(context.Context, string) bool { return step("flush", c.flushes) },
+		}
+
+		synctest.Test(t, func(t *testing.T) {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			defer cancel()
+			o.Leave(ctx, "d2")
+		})
+		if got := strings.Join(steps, " "); got != c.want {
+			t.Errorf("%+v: %s", c, got)
+		}
 	}
 }
 

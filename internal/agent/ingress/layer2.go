@@ -25,6 +25,7 @@ type Keeper interface {
 	PrepareSlot(id slot.ID, until time.Duration)
 	SlotUplinks(id slot.ID) []vip.Uplink
 	RelayTranslated(ctx context.Context, id slot.ID, to []vip.Uplink, sources []netip.Addr) error
+	RelayFlows(ctx context.Context, id slot.ID) error
 	ReceiveSlot(ctx context.Context, id slot.ID, from []vip.Uplink) ([]vip.Uplink, error)
 	Status() vip.Status
 	Changed() <-chan struct{}

@@ -48,7 +48,10 @@ func (None) ServeLocally([]netip.Addr, []cluster.Member)               {}
 func (None) Prepare(slot.ID, time.Duration)                            {}
 func (None) Prepared(slot.ID) bool                                     { return true }
 func (None) Relay(context.Context, slot.ID, string, []netip.Addr) bool { return false }
-func (None) Status() vip.Status                                        { return vip.Status{} }
-func (None) Changed() <-chan struct{}                                  { return nil }
-func (None) Resigned() <-chan struct{}                                 { return nil }
-func (None) Rival(context.Context, vip.Address) (*vip.Rival, error)    { return nil, nil }
+
+// RelayFlows implements Path.
+func (None) RelayFlows(context.Context, slot.ID) bool               { return false }
+func (None) Status() vip.Status                                     { return vip.Status{} }
+func (None) Changed() <-chan struct{}                               { return nil }
+func (None) Resigned() <-chan struct{}                              { return nil }
+func (None) Rival(context.Context, vip.Address) (*vip.Rival, error) { return nil, nil }

@@ -48,6 +48,9 @@ type Path interface {
 	// Relay makes this host relay new connections to the node with the id next, and all packets to the
 	// slot's VIPs once this host has left them. It reports whether that succeeded. sources are the addresses of SNAT.
 	Relay(ctx context.Context, id slot.ID, next string, sources []netip.Addr) bool
+	// RelayFlows follows Relay, when the next node knows all flows from before that. It makes this host relay new UDP flows
+	// too, and reports whether that succeeded.
+	RelayFlows(ctx context.Context, id slot.ID) bool
 	// Receive is the other end of Relay: it answers the request peers.Receive on a host that is prepared.
 	Receive(ctx context.Context, id slot.ID, from []vip.Uplink) ([]vip.Uplink, error)
 

@@ -28,6 +28,15 @@ func (l *Layer2) Relay(ctx context.Context, id slot.ID, next string, sources []n
 	return err == nil
 }
 
+// RelayFlows implements Path.
+func (l *Layer2) RelayFlows(ctx context.Context, id slot.ID) bool {
+	err := l.keeper.RelayFlows(ctx, id)
+	if err != nil {
+		l.log.Debug("the newest UDP flows may lose an answer, because this host does not relay them", "error", err)
+	}
+	return err == nil
+}
+
 // Receive implements Path.
 func (l *Layer2) Receive(ctx context.Context, id slot.ID, from []vip.Uplink) ([]vip.Uplink, error) {
 	return l.keeper.ReceiveSlot(ctx, id, from)

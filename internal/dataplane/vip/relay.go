@@ -33,6 +33,7 @@ type Uplink struct {
 type relayer interface {
 	TryRelay() error
 	RelayNewOf(id slot.ID, r fence.Relay, d time.Duration) error
+	RelayFlowsOf(id slot.ID, d time.Duration) error
 	RelayAllOf(id slot.ID, vips []netip.Addr, d time.Duration) error
 	RelaysLeft() (map[slot.ID]time.Duration, error)
 	EndRelays(ids slot.Set) error
@@ -190,7 +191,7 @@ func (k *Keeper) SlotUplinks(id slot.ID) []Uplink {
 	return list
 }
 
-// Relay makes this owner send new TCP connections to the next director, which has the hardware
+// Relay makes this owner send new TCP and SCTP connections to the next director, which has the hardware
 // addresses in to. The owner keeps all other packets until it ceases to be the owner. Then it sends
 // all packets to the next director for relayTime, or until it is the owner again. Relay returns nil
 // as soon as new connections are relayed.
@@ -206,6 +207,16 @@ func (k *Keeper) RelaySlot(ctx context.Context, id slot.ID, to []Uplink) error {
 // RelayTranslated is RelaySlot for directors with source NAT to the addresses in sources; see fence.Relay.
 func (k *Keeper) RelayTranslated(ctx context.Context, id slot.ID, to []Uplink, sources []netip.Addr) error {
 	return k.call(ctx, func() error { return k.relayNew(id, to, sources) })
+}
+
+// RelayFlows makes the relay of a slot send new UDP flows too. The next director must know all flows from before the relay.
+func (k *Keeper) RelayFlows(ctx context.Context, id slot.ID) error {
+	return k.call(ctx, func() error {
+		if !k.relay.running.Has(id) {
+			return errors.New("the relay has ended")
+		}
+		return k.relay.kernel.RelayFlowsOf(id, relayTime)
+	})
 }
 
 // Receive makes the fence of this host, which is prepared, admit packets that the owner relays. The

@@ -29,6 +29,10 @@ func (r fakeRelay) RelayNewOf(id slot.ID, to fence.Relay, _ time.Duration) error
 	return r.log("relay-new %v by %s to %v%s", to.VIPs, to.Ports[0].Interface, to.Ports[0].Next[5], ofSlots(slot.Of(id)))
 }
 
+func (r fakeRelay) RelayFlowsOf(id slot.ID, _ time.Duration) error {
+	return r.log("relay-flows%s", ofSlots(slot.Of(id)))
+}
+
 func (r fakeRelay) RelayAllOf(id slot.ID, vips []netip.Addr, _ time.Duration) error {
 	return r.log("relay-all %v%s", vips, ofSlots(slot.Of(id)))
 }
@@ -71,10 +75,13 @@ func TestRelayOrder(t *testing.T) {
 			t.Errorf("uplinks %v, want %v", got, want)
 		}
 		h.take()
-		if err := k.Relay(t.Context(), nextUplink); err != nil {
+		if err := k.RelayFlows(t.Context(), slot.Default); err == nil {
+			t.Error("it relays flows without a relay")
+		}
+		if err := errors.Join(k.Relay(t.Context(), nextUplink), k.RelayFlows(t.Context(), slot.Default)); err != nil {
 			t.Fatal(err)
 		}
-		h.expect(t, "relay-new [10.9.0.100] by eth0 to 99")
+		h.expect(t, "relay-new [10.9.0.100] by eth0 to 99", "relay-flows")
 		k.Set(all, 0)
 		h.expect(t, "relay-all [10.9.0.100]", "shut", "remove 10.9.0.100/32@eth0")
 		time.Sleep(relayTime - time.Millisecond)

@@ -402,7 +402,7 @@ func TestKernelSlotsReplyStaysWithHeir(t *testing.T) {
 			r := fence.Relay{VIPs: []netip.Addr{v}, Ports: []fence.Port{{Interface: "eth0", Index: eth0.Index, MAC: fence.MAC(b.mac), Next: next}}}
 			return errors.Join(f.RelayNewOf(1, r, time.Hour), f.RelayAllOf(1, r.VIPs, time.Hour))
 		})
-		b.in(b.director, fmt.Sprintf("nft add element netdev ipvs-ha-relay-1 moved4 '{ 10.9.0.11 . %d }'", port))
+		b.in(b.director, fmt.Sprintf("nft add element netdev ipvs-ha-relay-1 moved4 '{ 10.9.0.11 . %d . udp }'", port))
 		return !b.accepts(netip.MustParseAddr("10.9.0.11"))
 	}
 	if !relay(fence.MAC{2, 0, 0, 0, 0, 1}) {

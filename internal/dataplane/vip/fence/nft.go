@@ -25,6 +25,8 @@ type NFT struct {
 	opening    opening                // in the kernel
 	unsure     bool                   // the last change of opening failed, and the kernel may have made it all the same
 	receptions [slot.Count]*reception // since the slot was last shut
+
+	lacksEgress bool // the kernel has refused a relay with the hook egress, and accepted it without
 }
 
 // Close closes the sockets. The next call opens new ones.

@@ -27,11 +27,13 @@ var (
 	// pass accepts without counting, for the rules that every packet meets.
 	pass = []expr.Any{&expr.Verdict{Kind: expr.VerdictAccept}}
 
-	source4, destination4 = load(l3, 12, 4), load(l3, 16, 4)
-	source6, destination6 = load(l3, 8, 16), load(l3, 24, 16)
-	arpProtocol           = load(l3, 2, 2)
-	arpSender, arpTarget  = load(l3, 14, 4), load(l3, 24, 4)
-	arpRequest            = rule(load(l3, 6, 2), equal([]byte{0, 1}))
+	source4, destination4       = load(l3, 12, 4), load(l3, 16, 4)
+	source6, destination6       = load(l3, 8, 16), load(l3, 24, 16)
+	sourcePort, destinationPort = load(l4, 0, 2), load(l4, 2, 2)
+	isUDP                       = protocol(expr.CmpOpEq, unix.IPPROTO_UDP)
+	arpProtocol                 = load(l3, 2, 2)
+	arpSender, arpTarget        = load(l3, 14, 4), load(l3, 24, 4)
+	arpRequest                  = rule(load(l3, 6, 2), equal([]byte{0, 1}))
 	// etherSource loads the hardware address that a frame came from.
 	etherSource = rule(meta(expr.MetaKeyIIFTYPE), equal(native16(unix.ARPHRD_ETHER)), load(l2, 6, 6))
 )
@@ -76,6 +78,28 @@ func jump(to *nftables.Chain) []expr.Any {
 
 func load(base expr.PayloadBase, offset, length uint32) []expr.Any {
 	return []expr.Any{&expr.Payload{DestRegister: nft.Register, Base: base, Offset: offset, Len: length}}
+}
+
+// key loads the key of a set that has several fields. Each is a result of load or meta.
+func key(fields ...[]expr.Any) (loads []expr.Any) {
+	register := uint32(unix.NFT_REG32_00)
+	for _, f := range fields {
+		switch e := f[0].(type) {
+		case *expr.Payload:
+			loads = append(loads, &expr.Payload{DestRegister: register, Base: e.Base, Offset: e.Offset, Len: e.Len})
+			register += (e.Len + 3) / 4
+		case *expr.Meta:
+			loads = append(loads, &expr.Meta{Register: register, Key: e.Key})
+			register++
+		}
+	}
+	return loads
+}
+
+// masked clears all other bits of the value that was loaded last.
+func masked(mask ...byte) []expr.Any {
+	size := len(mask)
+	return []expr.Any{&expr.Bitwise{SourceRegister: nft.Register, DestRegister: nft.Register, Len: uint32(size), Mask: mask, Xor: make([]byte, size)}}
 }
 
 func notInSet(s *nftables.Set) []expr.Any {

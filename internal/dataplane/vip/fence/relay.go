@@ -26,7 +26,7 @@ type Relay struct {
 	VIPs  []netip.Addr
 	Ports []Port
 	// Sources are those of the VIPs that real servers see in place of their clients. Only conntrack knows whose connection
-	// an answer to them belongs to. So both directors get the answers of new connections, and the one without an entry
+	// an answer to them belongs to. So both directors get the answers of new TCP connections, and the one without an entry
 	// must drop them.
 	Sources []netip.Addr
 }
@@ -39,8 +39,8 @@ type Port struct {
 	Next      MAC // of the next director, in the same network segment
 }
 
-// maxMoved bounds the connections and flows that a relay remembers for each protocol family. It does
-// not relay further new connections before the fence is shut.
+// maxMoved bounds each set of connections or flows that a relay remembers. It does not relay further new connections
+// before the fence is shut, and does not keep further flows.
 const maxMoved = 1 << 16
 
 // relayTable returns the table of a slot's relay.
@@ -53,32 +53,37 @@ func relayTable(id slot.ID) *nftables.Table {
 }
 
 func relayFamilies(t *nftables.Table) (v4, v6 *relayFamily) {
-	v4 = &relayFamily{
-		etherType: unix.ETH_P_IP, source: source4, destination: destination4, port: unix.NFT_REG32_01,
-		vips: timedSet(t, 20, "vips4", nftables.TypeIPAddr), all: timedSet(t, 21, "all4", nftables.TypeIPAddr),
-		moved:     movedSet(t, 22, "moved4", nftables.TypeIPAddr, nftables.TypeInetService),
-		sources:   timedSet(t, 26, "sources4", nftables.TypeIPAddr),
-		answering: movedSet(t, 27, "answering4", nftables.TypeIPAddr, nftables.TypeInetService, nftables.TypeInetService),
-	}
-	v6 = &relayFamily{
-		etherType: unix.ETH_P_IPV6, source: source6, destination: destination6, port: unix.NFT_REG32_04,
-		vips: timedSet(t, 23, "vips6", nftables.TypeIP6Addr), all: timedSet(t, 24, "all6", nftables.TypeIP6Addr),
-		moved:     movedSet(t, 25, "moved6", nftables.TypeIP6Addr, nftables.TypeInetService),
-		sources:   timedSet(t, 28, "sources6", nftables.TypeIP6Addr),
-		answering: movedSet(t, 29, "answering6", nftables.TypeIP6Addr, nftables.TypeInetService, nftables.TypeInetService),
-	}
+	v4 = newRelayFamily(t, 40, "4", nftables.TypeIPAddr)
+	v4.etherType, v4.source, v4.destination, v4.laterFragment = unix.ETH_P_IP, source4, destination4, laterFragment4
+	v6 = newRelayFamily(t, 50, "6", nftables.TypeIP6Addr)
+	v6.etherType, v6.source, v6.destination, v6.laterFragment = unix.ETH_P_IPV6, source6, destination6, laterFragment6
 	return v4, v6
+}
+
+func newRelayFamily(t *nftables.Table, firstID uint32, suffix string, address nftables.SetDatatype) *relayFamily {
+	port := nftables.TypeInetService
+	return &relayFamily{
+		vips:      timedSet(t, firstID, "vips"+suffix, address),
+		all:       timedSet(t, firstID+1, "all"+suffix, address),
+		moved:     learnedSet(t, firstID+2, "moved"+suffix, address, port, nftables.TypeInetProto),
+		clients:   learnedSet(t, firstID+3, "clients"+suffix, address),
+		kept:      learnedSet(t, firstID+4, "kept"+suffix, address, address, port, port),
+		sources:   timedSet(t, firstID+5, "sources"+suffix, address),
+		answering: learnedSet(t, firstID+6, "answering"+suffix, address, port, port),
+	}
 }
 
 // A relayFamily has the sets of a relay for IPv4 or IPv6.
 type relayFamily struct {
 	etherType           uint16
 	source, destination []expr.Any
-	port                uint32 // the register that follows an address
+	laterFragment       []expr.Any
 
-	vips  *nftables.Set // the next director gets their new connections
-	all   *nftables.Set // the next director gets all their packets
-	moved *nftables.Set // addresses and ports of clients whose connections the next director has
+	vips    *nftables.Set // the next director gets their new connections
+	all     *nftables.Set // the next director gets all their packets
+	moved   *nftables.Set // addresses, ports and protocols of clients whose connections the next director has
+	clients *nftables.Set // the addresses of those with UDP
+	kept    *nftables.Set // UDP flows that this host has served during the relay, as their datagrams arrive
 
 	// These exist only in a relay with Sources.
 	sources   *nftables.Set
@@ -89,43 +94,51 @@ func timedSet(t *nftables.Table, id uint32, name string, of nftables.SetDatatype
 	return &nftables.Set{ID: id, Table: t, Name: name, KeyType: of, KeyByteOrder: binaryutil.BigEndian, HasTimeout: true}
 }
 
-func movedSet(t *nftables.Table, id uint32, name string, key ...nftables.SetDatatype) *nftables.Set {
-	s := timedSet(t, id, name, nftables.MustConcatSetType(key...))
-	s.Concatenation, s.Dynamic, s.Size = true, true, maxMoved
+// learnedSet returns a set that the rules fill.
+func learnedSet(t *nftables.Table, id uint32, name string, fields ...nftables.SetDatatype) *nftables.Set {
+	s := timedSet(t, id, name, fields[0])
+	if len(fields) > 1 {
+		s.KeyType, s.Concatenation = nftables.MustConcatSetType(fields...), true
+	}
+	s.Dynamic, s.Size = true, maxMoved
 	return s
 }
 
 // rules returns the rules of one family for packets that arrive at p.
 func (r *relayFamily) rules(id slot.ID, p Port) [][]expr.Any {
-	family := r.family()
-	// client loads the address and the port of a client. It is the source of a packet to a VIP, and
-	// the destination of a reply from a real server behind NAT.
-	client := func(address []expr.Any, port uint32) []expr.Any {
-		return rule(address, []expr.Any{&expr.Payload{DestRegister: r.port, Base: l4, Offset: port, Len: 2}})
+	toVIP, toAll := rule(r.family(), r.destination, nft.InSet(r.vips)), rule(r.family(), r.destination, nft.InSet(r.all))
+	return slices.Concat([][]expr.Any{
+		rule(toVIP, newConnection, r.move()),
+		rule(toVIP, newAssociation, r.move()),
+		rule(toAll, isUDP, r.moveFlow()),
+		rule(toAll, p.send()),
+	}, r.flowRules(id, p), [][]expr.Any{
+		rule(toVIP, client(r.source, sourcePort), nft.InSet(r.moved), p.send()),
+		rule(r.family(), client(r.destination, destinationPort), nft.InSet(r.moved), p.notFromNext(id), p.send()),
+	})
+}
+
+// client loads a key of moved. A client is the source of a packet to a VIP, and the destination of a reply from a real
+// server behind NAT.
+func client(address, port []expr.Any) []expr.Any {
+	return key(address, port, meta(expr.MetaKeyL4PROTO))
+}
+
+// move notes that the next director has the connection of a packet to a VIP.
+func (r *relayFamily) move() []expr.Any { return rule(client(r.source, sourcePort), remember(r.moved)) }
+
+// notFromNext keeps a reply from going round: the next director may relay another slot to this host, and know the same client.
+func (p Port) notFromNext(id slot.ID) []expr.Any {
+	if id == slot.Default {
+		return nil
 	}
-	move := remember(r.moved)
-	reply := rule(client(r.destination, 2), nft.InSet(r.moved))
-	if id != slot.Default {
-		// The next director may relay another slot to this host, and know the same client. The reply must not go round.
-		reply = rule(reply, load(l2, 6, 6), compare(expr.CmpOpNeq, p.Next[:]))
-	}
-	return [][]expr.Any{
-		rule(family, r.destination, nft.InSet(r.vips), newConnection, client(r.source, 0), move),
-		rule(family, r.destination, nft.InSet(r.all), protocol(expr.CmpOpEq, unix.IPPROTO_UDP), client(r.source, 0), move),
-		rule(family, r.destination, nft.InSet(r.all), p.send()),
-		rule(family, r.destination, nft.InSet(r.vips), protocol(expr.CmpOpEq, unix.IPPROTO_TCP), client(r.source, 0), nft.InSet(r.moved), p.send()),
-		rule(family, protocol(expr.CmpOpEq, unix.IPPROTO_TCP), reply, p.send()),
-		rule(family, protocol(expr.CmpOpEq, unix.IPPROTO_UDP), reply, p.send()),
-	}
+	return rule(load(l2, 6, 6), compare(expr.CmpOpNeq, p.Next[:]))
 }
 
 // answerRules returns the rules that follow those of rules if the relay has Sources.
 func (r *relayFamily) answerRules(p Port) [][]expr.Any {
 	toSource := rule(r.family(), r.destination, nft.InSet(r.sources))
-	flow := rule(r.source, []expr.Any{
-		&expr.Payload{DestRegister: r.port, Base: l4, Offset: 0, Len: 2},
-		&expr.Payload{DestRegister: r.port + 1, Base: l4, Offset: 2, Len: 2},
-	})
+	flow := key(r.source, sourcePort, destinationPort)
 	return [][]expr.Any{
 		rule(toSource, tcpFlags(syn|ack, syn|ack), flow, remember(r.answering)),
 		rule(toSource, protocol(expr.CmpOpEq, unix.IPPROTO_TCP), flow, nft.InSet(r.answering), p.copy(), nft.Accept),
@@ -146,12 +159,13 @@ const syn, rst, ack = 0x02, 0x04, 0x10
 
 // tcpFlags matches TCP packets that have, of the flags in mask, those in set.
 func tcpFlags(mask, set byte) []expr.Any {
-	return rule(protocol(expr.CmpOpEq, unix.IPPROTO_TCP), load(l4, 13, 1), []expr.Any{
-		&expr.Bitwise{SourceRegister: nft.Register, DestRegister: nft.Register, Len: 1, Mask: []byte{mask}, Xor: []byte{0}},
-	}, equal([]byte{set}))
+	return rule(protocol(expr.CmpOpEq, unix.IPPROTO_TCP), load(l4, 13, 1), masked(mask), equal([]byte{set}))
 }
 
-var newConnection = tcpFlags(syn|ack, syn)
+var (
+	newConnection  = tcpFlags(syn|ack, syn)
+	newAssociation = rule(protocol(expr.CmpOpEq, unix.IPPROTO_SCTP), load(l4, 12, 1), equal([]byte{1})) // its first chunk is INIT
+)
 
 // send sends a packet to the next director. A copy leaves the host, and the packet itself is dropped.
 func (p Port) send() []expr.Any { return rule(p.copy(), nft.Drop) }
@@ -168,61 +182,82 @@ func (p Port) copy() []expr.Any {
 // TryRelay returns nil if the kernel can relay packets. It makes the kernel load the modules for that,
 // so that the first planned move does not wait for them. It removes an earlier relay of the default slot.
 func (f *NFT) TryRelay() error {
-	err := f.RelayNew(Relay{Ports: []Port{{Interface: "lo", Index: 1}}}, time.Second)
+	err := f.RelayNew(Relay{Ports: []Port{{Interface: "lo", Index: 1}}, Sources: []netip.Addr{netip.IPv4Unspecified()}}, time.Second)
 	if err != nil {
 		return err
 	}
 	return f.EndRelays(slot.Of(slot.Default))
 }
 
-// RelayNew replaces the relay, in one transaction. For the duration d, it sends new TCP connections to the
+// RelayNew replaces the relay, in one transaction. For the duration d, it sends new TCP and SCTP connections to the
 // next director. All other packets stay here.
 func (f *NFT) RelayNew(r Relay, d time.Duration) error { return f.RelayNewOf(slot.Default, r, d) }
 
 // RelayNewOf is RelayNew for a slot. It leaves the relays of other slots alone.
 func (f *NFT) RelayNewOf(id slot.ID, r Relay, d time.Duration) error {
-	table := relayTable(id)
-	relay4, relay6 := relayFamilies(table)
-	err := f.nft.Commit(func(c *nftables.Conn) error {
-		nft.RemoveTable(c, table)
-		c.AddTable(table)
-		for _, of := range []*relayFamily{relay4, relay6} {
-			of.moved.Timeout, of.answering.Timeout = d, d
-			sets := []*nftables.Set{of.vips, of.all, of.moved}
-			if len(r.Sources) > 0 {
-				sets = append(sets, of.sources, of.answering)
-			}
-			for _, s := range sets {
-				if err := c.AddSet(s, nil); err != nil {
-					return err
-				}
-			}
-		}
-		resolution, err := addResolution(c, table, r.VIPs)
-		if err != nil {
-			return err
-		}
-		for _, p := range r.Ports {
-			ch := nft.BaseChain(table, p.Interface, nftables.ChainHookIngress, beforeAll)
-			ch.Device = p.Interface
-			// An interface in promiscuous mode also receives packets for other hosts. The packet's type does
-			// not tell, because the BPF fence changes it.
-			others := rule(load(l2, 0, 6), compare(expr.CmpOpNeq, p.MAC[:]), pass)
-			rules := slices.Concat([][]expr.Any{resolution, others}, relay4.rules(id, p), relay6.rules(id, p))
-			if len(r.Sources) > 0 {
-				rules = slices.Concat(rules, relay4.answerRules(p), relay6.answerRules(p))
-			}
-			nft.Chain{Chain: ch, Rules: rules}.Add(c)
-		}
-		if err := addressKeys(r.Sources, relay4.sources, relay6.sources).Add(c, d); err != nil {
-			return err
-		}
-		return addressKeys(r.VIPs, relay4.vips, relay6.vips).Add(c, d)
-	})
+	build := func(egress bool) error {
+		return f.nft.Commit(func(c *nftables.Conn) error { return r.add(c, id, d, egress) })
+	}
+
+	egress := len(r.Sources) > 0 && !f.lacksEgress
+	err := build(egress)
+	if egress && IsUnsupported(err) { // the first answer of a young UDP flow may then reach the next director too early
+		err = build(false)
+		f.lacksEgress = err == nil
+	}
 	if err != nil {
 		return fmt.Errorf("relay new connections to the next director: %w", err)
 	}
 	return nil
+}
+
+// add replaces the table of a slot's relay. With egress, it also looks at the packets that leave.
+func (r Relay) add(c *nftables.Conn, id slot.ID, d time.Duration, egress bool) error {
+	table := relayTable(id)
+	relay4, relay6 := relayFamilies(table)
+	nft.RemoveTable(c, table)
+	c.AddTable(table)
+
+	sets := []*nftables.Set{flowsSet(table)}
+	for _, of := range []*relayFamily{relay4, relay6} {
+		sets = append(sets, of.vips, of.all, of.moved, of.clients, of.kept)
+		if len(r.Sources) > 0 {
+			sets = append(sets, of.sources, of.answering)
+		}
+	}
+	for _, s := range sets {
+		if s.Dynamic {
+			s.Timeout = d
+		}
+		if err := c.AddSet(s, nil); err != nil {
+			return err
+		}
+	}
+
+	resolution, err := addResolution(c, table, r.VIPs)
+	if err != nil {
+		return err
+	}
+	for _, p := range r.Ports {
+		ch := nft.BaseChain(table, p.Interface, nftables.ChainHookIngress, beforeAll)
+		ch.Device = p.Interface
+		// An interface in promiscuous mode also receives packets for other hosts. The packet's type does
+		// not tell, because the BPF fence changes it.
+		others := rule(load(l2, 0, 6), compare(expr.CmpOpNeq, p.MAC[:]), pass)
+		rules := slices.Concat([][]expr.Any{resolution, others}, relay4.rules(id, p), relay6.rules(id, p))
+		if len(r.Sources) > 0 {
+			rules = slices.Concat(rules, relay4.answerRules(p), relay6.answerRules(p))
+		}
+		nft.Chain{Chain: ch, Rules: rules}.Add(c)
+		if egress {
+			leavingChain(table, p, relay4, relay6).Add(c)
+		}
+	}
+
+	if err := addressKeys(r.Sources, relay4.sources, relay6.sources).Add(c, d); err != nil {
+		return err
+	}
+	return addressKeys(r.VIPs, relay4.vips, relay6.vips).Add(c, d)
 }
 
 // RelayAll makes the relay send all packets to the VIPs to the next director, for the duration d. Meanwhile this host
