@@ -66,6 +66,34 @@ func releaseInATransfer(without rule) error {
 	return w.loses("the end", second, 30*ms)
 }
 
+// TestRepeatedRequestWaitsForTheRelease: half of a pair grants nothing while it serves. The target takes the first answer to
+// a request, so a refusal of its repetition would void the grant, and an owner that stops may not live to give another.
+func TestRepeatedRequestWaitsForTheRelease(t *testing.T) {
+	w := scenario{nodes: 3, voters: 3}.start(1, "", nil)
+	owner := w.strain()
+	next, m := w.others(owner)[0], owner.machine
+	m.cfg.Gate = func(_ time.Duration, grant func() bool) bool {
+		if m.served == 0 {
+			grant()
+		}
+		return m.served == 0
+	}
+
+	var answers []error
+	owner.do(func() {
+		m.BeginTransfer(&Transfer{Target: next.id})
+		r := Request{Term: owner.term + 1, Sent: next.clock(), Length: owner.profile.Lease}
+		for range 2 {
+			m.HandleRequest(next.id, r, owner.clock()+r.Length, func(_ Report, err error) { answers = append(answers, err) })
+		}
+		m.Left(owner.term)
+		m.Released(Release{Term: owner.term, Sent: owner.clock()}, nil)
+	})
+	if len(answers) != 2 || errors.Join(answers...) != nil {
+		t.Errorf("the answers are %v, want two grants", answers)
+	}
+}
+
 // cleanUpLate does what ipvs-ha release does, within d, unless a process is running then. Its message arrives once more,
 // often after the restart.
 func (h *host) cleanUpLate(d time.Duration) {

@@ -49,7 +49,9 @@ func (m *Machine) HandleRequest(from string, r Request, deadline time.Duration, 
 		return
 	}
 	w := waiting{from: from, Request: r, arrived: now, deadline: deadline, answer: answer}
-	w.releases = m.handOver(now, &w)
+	// The target takes the first answer to a request, so a refusal of its repetition would void the grant that is to follow.
+	repeats := slices.ContainsFunc(m.asks, func(first waiting) bool { return first.releases && first.from == from && first.Term == r.Term })
+	w.releases = repeats || m.handOver(now, &w)
 	if !m.grant(now, &w) {
 		m.asks = append(m.asks, w)
 	}
