@@ -23,11 +23,15 @@ import (
 )
 
 // TestNAT holds 240 flows with source NAT, two thirds of them to port lists, through a transfer, the transfer back
-// and a host loss.
+// and a host loss. Two further transfers must answer every UDP query.
 func TestNAT(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Paced, testenv.First)
 	s := newLab(t, threeNodes, sourceNAT, slowly)
-	first := s.startWith(natTable)
+	first := s.startWith(natTable + queryServices)
+	q := s.newQueries()
+	q.duringTransfer(api.DefaultGroup, s.others(first)[0])
+	q.duringTransfer(api.DefaultGroup, first)
+
 	held := s.openFlows(natHeld)
 	s.transfer(api.DefaultGroup, s.others(first)[0], held)
 	s.transfer(api.DefaultGroup, first, held)
