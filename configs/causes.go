@@ -1,29 +1,29 @@
 package configs
 
 import (
-	"regexp"
 	"strings"
 
 	"go.yaml.in/yaml/v4"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/text/lazy"
 	"github.com/ipvs-ha/ipvs-ha/internal/text/source"
 )
 
 // otherFormats recognizes the files that are mistaken for a table or a configuration. In the advice, FILE
 // stands for the file.
 var otherFormats = []struct {
-	sign   *regexp.Regexp
+	sign   lazy.Regexp
 	advice string
 }{
 	{
-		regexp.MustCompile(`(?m)^[ \t]*(global_defs|vrrp_(instance|script|sync_group)|virtual_server(_group)?)([ \t]+[^:\s]|\s*\{)`),
+		lazy.MustCompile(`(?m)^[ \t]*(global_defs|vrrp_(instance|script|sync_group)|virtual_server(_group)?)([ \t]+[^:\s]|\s*\{)`),
 		"is a keepalived configuration; to convert it, run: ipvs-ha import keepalived FILE",
 	},
 	{
-		regexp.MustCompile(`(?m)(^[ \t]*|ipvsadm[ \t]+)(-[Aa]|--add-service|--add-server)[ \t]+(-[tuf]|--\w+-service)\b`),
+		lazy.MustCompile(`(?m)(^[ \t]*|ipvsadm[ \t]+)(-[Aa]|--add-service|--add-server)[ \t]+(-[tuf]|--\w+-service)\b`),
 		"has ipvsadm rules; to convert them, run: ipvs-ha import ipvsadm FILE",
 	},
-	{regexp.MustCompile(`(?m)^IP Virtual Server version`), "is a listing of ipvsadm; to convert the kernel's table, run: ipvsadm-save -n | ipvs-ha import ipvsadm -"},
+	{lazy.MustCompile(`(?m)^IP Virtual Server version`), "is a listing of ipvsadm; to convert the kernel's table, run: ipvsadm-save -n | ipvs-ha import ipvsadm -"},
 }
 
 // otherKind says what the file is instead of the table or configuration that was asked for, and what to do with
@@ -41,11 +41,11 @@ func (f *file) otherKind() string {
 		}
 	}
 	head := f.text[:min(len(f.text), 64<<10)]
-	if len(f.errs) > 0 && ownKey.Match(head) {
+	if len(f.errs) > 0 && ownKey().Match(head) {
 		return ""
 	}
 	for _, format := range otherFormats {
-		if format.sign.Match(head) {
+		if format.sign().Match(head) {
 			return strings.Replace(format.advice, "FILE", f.name, 1)
 		}
 	}
@@ -53,10 +53,10 @@ func (f *file) otherKind() string {
 }
 
 var (
-	ownKey       = regexp.MustCompile(`(?m)^(services|cluster):`)
-	quoted       = regexp.MustCompile(`"(\\.|[^"\\])*"|'[^']*'`)
-	otherComment = regexp.MustCompile(`^(//|/\*|;|<!--)|[,{}\[\]"\d]\s*(//|/\*)|(true|false|null)\s+(//|/\*)|:\s+/\*.*\*/`)
-	placeholder  = regexp.MustCompile(`\{\{[^{}]*\}\}|\{%.*?%\}|<%.*?%>|\$\{\w[^{}]*\}|\$[A-Z][A-Z0-9_]+`)
+	ownKey       = lazy.MustCompile(`(?m)^(services|cluster):`)
+	quoted       = lazy.MustCompile(`"(\\.|[^"\\])*"|'[^']*'`)
+	otherComment = lazy.MustCompile(`^(//|/\*|;|<!--)|[,{}\[\]"\d]\s*(//|/\*)|(true|false|null)\s+(//|/\*)|:\s+/\*.*\*/`)
+	placeholder  = lazy.MustCompile(`\{\{[^{}]*\}\}|\{%.*?%\}|<%.*?%>|\$\{\w[^{}]*\}|\$[A-Z][A-Z0-9_]+`)
 )
 
 // cause names what a line with a mistake has that is hard to see, or that was meant for another program. It
@@ -66,13 +66,13 @@ func cause(line string) string {
 		return ""
 	}
 	line, _, _ = strings.Cut(line, " #")
-	if placeholder.MatchString(line) { // not quoted: it may be part of a password
+	if placeholder().MatchString(line) { // not quoted: it may be part of a password
 		return "a placeholder: render the template first"
 	}
 	switch text := strings.TrimSpace(line); {
 	case strings.HasPrefix(text, "```"):
 		return "a fence of Markdown: remove the line"
-	case otherComment.MatchString(quoted.ReplaceAllString(text, `""`)):
+	case otherComment().MatchString(quoted().ReplaceAllString(text, `""`)):
 		return "a comment of another language, which neither JSON nor YAML has: remove it, or begin it with #"
 	}
 	return source.Hidden(line)

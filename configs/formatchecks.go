@@ -4,10 +4,10 @@ import (
 	"bytes"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strconv"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/text/lazy"
 	"github.com/ipvs-ha/ipvs-ha/internal/text/shorten"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
@@ -133,13 +133,13 @@ func quotedList(texts []string) string {
 // plainOrQuoted returns a name that CheckCheckName accepts, in quotes if YAML could read it as something
 // other than a string.
 func plainOrQuoted(name string) string {
-	if plainName.MatchString(name) && name != "null" {
+	if plainName().MatchString(name) && name != "null" {
 		return name
 	}
 	return strconv.Quote(name)
 }
 
-var plainName = regexp.MustCompile(`^[a-z][a-z0-9._-]*$`)
+var plainName = lazy.MustCompile(`^[a-z][a-z0-9._-]*$`)
 
 func checkList(names ipvs.CheckNames) string {
 	return "[" + shorten.Join(names.List(), ", ", plainOrQuoted) + "]"

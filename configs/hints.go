@@ -1,10 +1,11 @@
 package configs
 
 import (
-	"regexp"
 	"strings"
 
 	"go.yaml.in/yaml/v4"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/text/lazy"
 )
 
 // required explains the values of keys that must have one.
@@ -62,37 +63,37 @@ func splitPorts(n *yaml.Node, i int) bool {
 	return strings.Contains(n.Content[i-1].Value, "://") || splitPorts(n, i-2)
 }
 
-var index = regexp.MustCompile(`\[\d+\]`)
+var index = lazy.MustCompile(`\[\d+\]`)
 
 // These match the path of a check and the path of its kind-specific settings.
 var (
-	checkInPath = regexp.MustCompile(`^checks\.[^.]+$`)
-	kindInPath  = regexp.MustCompile(`^checks\..+\.(tcp|tls|http|grpc|dns|udp|ping|smtp|exec)$`)
+	checkInPath = lazy.MustCompile(`^checks\.[^.]+$`)
+	kindInPath  = lazy.MustCompile(`^checks\..+\.(tcp|tls|http|grpc|dns|udp|ping|smtp|exec)$`)
 )
 
 // groupInPath matches the path of a group, or of one of its keys.
-var groupInPath = regexp.MustCompile(`^groups\..*?(\.vips|\.everywhere|\.serve|\.fallback|\.prefer|\.failback)?$`)
+var groupInPath = lazy.MustCompile(`^groups\..*?(\.vips|\.everywhere|\.serve|\.fallback|\.prefer|\.failback)?$`)
 
 // groupOfVIP matches what precedes the path of a group's VIP, which has the keys of any other.
-var groupOfVIP = regexp.MustCompile(`^groups\..*\.(vips\[)`)
+var groupOfVIP = lazy.MustCompile(`^groups\..*\.(vips\[)`)
 
 // anywhere strips list indexes and the names of checks and groups from path, so that it can be looked up in the
 // "required" and "examples" maps.
 func (f *file) anywhere(path string) string {
 	switch {
 	case !f.isTable: // "checks" has other keys there
-	case groupOfVIP.MatchString(path):
-		path = groupOfVIP.ReplaceAllString(path, "$1")
-	case groupInPath.MatchString(path):
-		return groupInPath.ReplaceAllString(path, "groups.NAME$1")
+	case groupOfVIP().MatchString(path):
+		path = groupOfVIP().ReplaceAllString(path, "$1")
+	case groupInPath().MatchString(path):
+		return groupInPath().ReplaceAllString(path, "groups.NAME$1")
 	case path == "checks":
 		return "checks.TABLE"
-	case checkInPath.MatchString(path):
+	case checkInPath().MatchString(path):
 		return "checks.NAME"
-	case kindInPath.MatchString(path):
+	case kindInPath().MatchString(path):
 		return "checks.NAME.KIND"
 	}
-	return index.ReplaceAllString(path, "[]")
+	return index().ReplaceAllString(path, "[]")
 }
 
 // instead returns a hint for a key without a value.

@@ -1,12 +1,12 @@
 package configs
 
 import (
-	"regexp"
 	"slices"
 	"strings"
 
 	"go.yaml.in/yaml/v4"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/text/lazy"
 	"github.com/ipvs-ha/ipvs-ha/internal/text/textfile"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
@@ -29,7 +29,7 @@ func IsConfig(data []byte) bool {
 }
 
 // likelyKey matches a key at the start of a line, or the one that every configuration has, also in braces.
-var likelyKey = regexp.MustCompile(`(?mi)^["']?(\w+)["']?[ \t]*:|[{,\s]["']?(cluster)["']?\s*:`)
+var likelyKey = lazy.MustCompile(`(?mi)^["']?(\w+)["']?[ \t]*:|[{,\s]["']?(cluster)["']?\s*:`)
 
 // topKeys returns the top-level keys of a file. If the file is large or its syntax is wrong, it guesses them.
 func topKeys(data []byte) (keys []string) {
@@ -48,7 +48,7 @@ func topKeys(data []byte) (keys []string) {
 		}
 		return keys
 	}
-	for _, match := range likelyKey.FindAllSubmatch(f.text[:min(len(f.text), parsed)], maxElements) {
+	for _, match := range likelyKey().FindAllSubmatch(f.text[:min(len(f.text), parsed)], maxElements) {
 		keys = append(keys, string(match[1])+string(match[2]))
 	}
 	return keys

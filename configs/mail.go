@@ -7,7 +7,6 @@ import (
 	"net"
 	"net/mail"
 	"net/netip"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -16,6 +15,7 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/text/lazy"
 	"github.com/ipvs-ha/ipvs-ha/internal/text/mailbox"
 	"github.com/ipvs-ha/ipvs-ha/internal/text/typed"
 )
@@ -142,12 +142,12 @@ func splitServer(s string) (host, port string) {
 	return s, ""
 }
 
-var hostName = regexp.MustCompile(`^\w[\w.-]{0,252}$`)
+var hostName = lazy.MustCompile(`^\w[\w.-]{0,252}$`)
 
 // CheckMailServer returns an error if s is not valid as Mail.Server.
 func CheckMailServer(s string) error {
 	host, port := splitServer(s)
-	if _, err := netip.ParseAddr(host); err != nil && !hostName.MatchString(host) {
+	if _, err := netip.ParseAddr(host); err != nil && !hostName().MatchString(host) {
 		return errors.New("want HOST or HOST:PORT, such as mail.example.org:587") // without the text: a URL may contain a password
 	}
 	if n, err := strconv.ParseUint(port, 10, 16); port != "" && (err != nil || n == 0) {
@@ -168,7 +168,7 @@ func CheckMailbox(s string) error {
 // CheckHelo returns an error if s is not valid as Mail.Helo.
 func CheckHelo(s string) error {
 	literal := strings.TrimPrefix(strings.Trim(s, "[]"), "IPv6:")
-	if a, err := netip.ParseAddr(literal); (err != nil || a.Zone() != "") && !hostName.MatchString(s) {
+	if a, err := netip.ParseAddr(literal); (err != nil || a.Zone() != "") && !hostName().MatchString(s) {
 		return fmt.Errorf("%q is not a host name", s)
 	}
 	return nil
@@ -207,4 +207,4 @@ func oneOrMore(to *[]string, limit int, check func(string) error, words ...strin
 }
 
 // misplacedPassword matches a password that was written into the file in place of a path.
-var misplacedPassword = regexp.MustCompile(`(?i)\b(?:smtp_|auth_)?pass(?:word|wd)?(?:_file)?["']?\s*[:=]\s*["']?[^/\s"']`)
+var misplacedPassword = lazy.MustCompile(`(?i)\b(?:smtp_|auth_)?pass(?:word|wd)?(?:_file)?["']?\s*[:=]\s*["']?[^/\s"']`)

@@ -2,7 +2,6 @@ package configs
 
 import (
 	"cmp"
-	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -10,6 +9,7 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/text/lazy"
 	"github.com/ipvs-ha/ipvs-ha/internal/text/source"
 	"github.com/ipvs-ha/ipvs-ha/internal/text/typed"
 )
@@ -32,18 +32,18 @@ var (
 	// These are shown anywhere. The names of keys are not, because a word such as backup may be a password.
 	syntaxWords = append(typed.Units(), strings.Fields("true false yes no on off null none auto - --- # // = ? | > << *a *b *defaults")...)
 
-	addressWord  = regexp.MustCompile(`(?i)^(` + scheme + `[\w.*-]*(:[\d/-]*)?|(` + scheme + `)?(` + likeIPv4 + `|` + likeIPv6 + `))$`)
-	riskyWord    = regexp.MustCompile(`[?=]|:.*[^\d:-]|^-\D|\.[a-z]+/|\\[nrt]`) // a URL, a login, an option or several lines
-	harmlessWord = regexp.MustCompile(`^(-?\d\d?|/(etc|opt|usr|s?bin)/[\w./-]+)$`)
-	harmlessHead = regexp.MustCompile(`^((https?|smtps?)://(((\d+\.){3}\d+|localhost)(:\d+)?(/|$))?|--?)`)
-	unitWord     = regexp.MustCompile(`^\w[\w.-]*$`)
-	likeKey      = regexp.MustCompile(`^([A-Za-z_.-]|[^ -~])*\d*$`)
-	oddPath      = regexp.MustCompile(`[^.]*[ :=?@/].*`)
-	namedValue   = regexp.MustCompile(`^(checks\.(commands|ca|sources)|vip\.networks)\.`)
-	secretName   = regexp.MustCompile(`(?i)pass|pw|secret|token|key|auth|^(code|pins?)$`)
+	addressWord  = lazy.MustCompile(`(?i)^(` + scheme + `[\w.*-]*(:[\d/-]*)?|(` + scheme + `)?(` + likeIPv4 + `|` + likeIPv6 + `))$`)
+	riskyWord    = lazy.MustCompile(`[?=]|:.*[^\d:-]|^-\D|\.[a-z]+/|\\[nrt]`) // a URL, a login, an option or several lines
+	harmlessWord = lazy.MustCompile(`^(-?\d\d?|/(etc|opt|usr|s?bin)/[\w./-]+)$`)
+	harmlessHead = lazy.MustCompile(`^((https?|smtps?)://(((\d+\.){3}\d+|localhost)(:\d+)?(/|$))?|--?)`)
+	unitWord     = lazy.MustCompile(`^\w[\w.-]*$`)
+	likeKey      = lazy.MustCompile(`^([A-Za-z_.-]|[^ -~])*\d*$`)
+	oddPath      = lazy.MustCompile(`[^.]*[ :=?@/].*`)
+	namedValue   = lazy.MustCompile(`^(checks\.(commands|ca|sources)|vip\.networks)\.`)
+	secretName   = lazy.MustCompile(`(?i)pass|pw|secret|token|key|auth|^(code|pins?)$`)
 
 	// citation matches where a reason repeats the file: a value, a regular expression, an anchor or a tag.
-	citation = regexp.MustCompile(`(?s)"(?:[^"\\]|\\.)*"|` + "`.*`" + `|\B'\S{2,}'|\B[!*]\S+`)
+	citation = lazy.MustCompile(`(?s)"(?:[^"\\]|\\.)*"|` + "`.*`" + `|\B'\S{2,}'|\B[!*]\S+`)
 )
 
 // longLine is the length in bytes from which a line is searched only once, since it can have a thousand mistakes.
@@ -51,15 +51,15 @@ const longLine = 4096
 
 // hideSecrets masks the path, the line and the reason of a mistake in n, which may be nil.
 func (f *file) hideSecrets(e *source.Error, n *yaml.Node) {
-	if strings.HasPrefix(e.Path, "mail.pass") && len(e.Text) < longLine && misplacedPassword.MatchString(e.Text) {
+	if strings.HasPrefix(e.Path, "mail.pass") && len(e.Text) < longLine && misplacedPassword().MatchString(e.Text) {
 		e.Reason = "put the password into a file of its own, and that file's absolute path into mail.password_file"
 	}
 	// A command in several lines may have lost the one with its program, and then begins with an argument.
 	inLines := n != nil && n.Kind == yaml.SequenceNode && len(n.Content) > 0 && (n.Style&yaml.FlowStyle == 0 || n.Content[0].Line != n.Line)
 	public := hasPublicValue(e.Path) && !inLines
-	e.Path = oddPath.ReplaceAllStringFunc(e.Path, MaskLine)
-	shown := strings.SplitN(index.ReplaceAllString(e.Path, ""), ".", 16)
-	risky := public && n != nil && riskyWord.MatchString(n.Value)
+	e.Path = oddPath().ReplaceAllStringFunc(e.Path, MaskLine)
+	shown := strings.SplitN(index().ReplaceAllString(e.Path, ""), ".", 16)
+	risky := public && n != nil && riskyWord().MatchString(n.Value)
 	if public && n != nil && !risky {
 		shown = append(shown, n.Value)
 	}
@@ -70,7 +70,7 @@ func (f *file) hideSecrets(e *source.Error, n *yaml.Node) {
 		f.masked[e.Line] = mask(e.Text, false, shown, f.meant)
 	}
 	e.Text = f.masked[e.Line]
-	e.Reason = citation.ReplaceAllStringFunc(e.Reason, func(cited string) string {
+	e.Reason = citation().ReplaceAllStringFunc(e.Reason, func(cited string) string {
 		inner := strings.Trim(cited, `"'`)
 		if len(e.Text) < longLine && strings.Contains(e.Text, inner) {
 			return cited
@@ -91,8 +91,8 @@ func hasPublicValue(path string) bool {
 		return true
 	case strings.Contains(path, ".headers."), slices.Contains(secretKeys(), name):
 		return false
-	case namedValue.MatchString(path):
-		return !isItem && !secretName.MatchString(name)
+	case namedValue().MatchString(path):
+		return !isItem && !secretName().MatchString(name)
 	case isItem:
 		return slices.Contains(listKeys, name) && !strings.HasPrefix(path, "hooks.")
 	}
@@ -105,7 +105,7 @@ func (f *file) noteTypo(name string, keys []string) {
 	isNear := func(key string) bool { return typed.Edits(name, key) <= min(len(name)/4, 2) }
 	near := slices.DeleteFunc(keys, func(key string) bool { return !isNear(key) })
 	// A secret key may also have been put in the wrong place.
-	if len(near) != 1 || secretName.MatchString(name) || slices.ContainsFunc(secretKeys(), isNear) {
+	if len(near) != 1 || secretName().MatchString(name) || slices.ContainsFunc(secretKeys(), isNear) {
 		return
 	}
 	if f.meant == nil {
@@ -151,15 +151,15 @@ func mask(text string, public bool, shown []string, meant map[string]string) str
 			name = cmp.Or(meant[name], name)
 		}
 		isPort := afterAddress && word[0] == ':' && strings.Trim(name, "0123456789") == ""
-		afterAddress = strings.ContainsAny(name, ".:") && addressWord.MatchString(word)
+		afterAddress = strings.ContainsAny(name, ".:") && addressWord().MatchString(word)
 		switch {
-		case name == "", inSystemctl && (typed.IsVerb(word) || typed.IsVerb(previous) && unitWord.MatchString(word)):
+		case name == "", inSystemctl && (typed.IsVerb(word) || typed.IsVerb(previous) && unitWord().MatchString(word)):
 		case isKey && (isKnownWord(name) || name == "password"):
 			inString := strings.HasSuffix(word, ":") && strings.TrimRight(b.String(), `"'`) != b.String()
 			suspect = suspect || inString || slices.Contains(secretKeys(), name)
 			public, inList = !suspect, slices.Contains(listKeys, name)
-		case afterAddress, isPort, harmlessWord.MatchString(word), slices.Contains(syntaxWords, name), !suspect && isKnownWord(name),
-			public && !riskyWord.MatchString(strings.TrimPrefix(word, ":")):
+		case afterAddress, isPort, harmlessWord().MatchString(word), slices.Contains(syntaxWords, name), !suspect && isKnownWord(name),
+			public && !riskyWord().MatchString(strings.TrimPrefix(word, ":")):
 			public = public && inList && !isKey && word[0] != '/' && word[0] != '#'
 		case slices.Contains(shown, strings.TrimSuffix(word, ":")):
 			public = false
@@ -176,7 +176,7 @@ func mask(text string, public bool, shown []string, meant map[string]string) str
 
 // stars masks a word, except for what shows its form: a scheme, dashes, a colon at its end, or a key that lacks its space.
 func stars(word string) string {
-	head := harmlessHead.FindString(word)
+	head := harmlessHead().FindString(word)
 	if i := strings.IndexAny(word, ":="); head == "" && (i == 0 || i > 0 && (isKnownWord(word[:i]) || word[:i] == "password")) {
 		head = word[:i+1]
 	}

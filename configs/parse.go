@@ -6,13 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"regexp"
 	"slices"
 	"strings"
 	"unicode/utf8"
 
 	"go.yaml.in/yaml/v4"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/text/lazy"
 	"github.com/ipvs-ha/ipvs-ha/internal/text/source"
 	"github.com/ipvs-ha/ipvs-ha/internal/text/textfile"
 )
@@ -43,7 +43,7 @@ func parse(name string, data []byte, sum *tally) (*file, error) {
 
 // version12 matches the directive of YAML 1.2. The parser refuses it, although values are read as text,
 // which is the same in both versions.
-var version12 = regexp.MustCompile(`\A(\s*[#%].*\n)*\s*%YAML[ \t]+1\.2`)
+var version12 = lazy.MustCompile(`\A(\s*[#%].*\n)*\s*%YAML[ \t]+1\.2`)
 
 // readSyntax sets f.root.
 func (f *file) readSyntax() {
@@ -52,7 +52,7 @@ func (f *file) readSyntax() {
 		f.root = jsonNodes(text)
 		return
 	}
-	if at := version12.FindIndex(text); at != nil {
+	if at := version12().FindIndex(text); at != nil {
 		text = slices.Concat(text[:at[1]-1], []byte("1"), text[at[1]:])
 	}
 	for decoder := yaml.NewDecoder(bytes.NewReader(text)); ; {
@@ -75,7 +75,7 @@ func (f *file) readSyntax() {
 	}
 }
 
-var jsonObject = regexp.MustCompile(`\A\s*\{\s*"`)
+var jsonObject = lazy.MustCompile(`\A\s*\{\s*"`)
 
 // failSyntax reports an error of the YAML parser.
 func (f *file) failSyntax(err error) {
@@ -85,7 +85,7 @@ func (f *file) failSyntax(err error) {
 		return
 	}
 	var broken *json.SyntaxError
-	if strings.Contains(e.Message, "escape") && jsonObject.Match(f.text) && errors.As(json.Unmarshal(f.text, new(any)), &broken) {
+	if strings.Contains(e.Message, "escape") && jsonObject().Match(f.text) && errors.As(json.Unmarshal(f.text, new(any)), &broken) {
 		f.failAt(f.position(int(broken.Offset)-1), "", broken.Error()) // the escape may be valid, and the mistake elsewhere
 		return
 	}
@@ -109,7 +109,7 @@ func (f *file) failSyntax(err error) {
 	switch {
 	case strings.HasPrefix(after, "\t") || strings.Contains(line[:len(line)-len(strings.TrimLeft(line, " \t"))], "\t") && !strings.Contains(reason, "flow"):
 		reason = "the line is indented with a tab, which YAML does not allow; use spaces"
-	case bracketsBefore.MatchString(before[max(0, len(before)-64):]) || bracketsAfter.MatchString(after):
+	case bracketsBefore().MatchString(before[max(0, len(before)-64):]) || bracketsAfter().MatchString(after):
 		reason += "; " + quotesHint
 	case cause(line) != "":
 	case cause(f.line(at.Line-1)) != "": // the parser often notices it one line later
@@ -150,8 +150,8 @@ func (f *file) position(offset int) *yaml.Node {
 // An IPv6 address in brackets just before or after a syntax error. Without quotes, YAML reads the
 // brackets as a list.
 var (
-	bracketsBefore = regexp.MustCompile(`\[[0-9A-Fa-f.]*:[0-9A-Fa-f.:]*\]$`)
-	bracketsAfter  = regexp.MustCompile(`^\[[0-9A-Fa-f.]*:[0-9A-Fa-f.:]*\]`)
+	bracketsBefore = lazy.MustCompile(`\[[0-9A-Fa-f.]*:[0-9A-Fa-f.:]*\]$`)
+	bracketsAfter  = lazy.MustCompile(`^\[[0-9A-Fa-f.]*:[0-9A-Fa-f.:]*\]`)
 )
 
 const quotesHint = "put quotes around an [IPv6]:PORT"

@@ -3,8 +3,9 @@ package configs
 import (
 	"encoding/json"
 	"maps"
-	"regexp"
 	"strings"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/text/lazy"
 )
 
 // TableSchema returns a JSON Schema (draft 7) of a table file, or of one of several that are merged. It
@@ -101,11 +102,11 @@ func (w *schemaWriter) mapping(p *place) schema {
 	return s
 }
 
-var markdownLink = regexp.MustCompile(`\[([^\[\]]+)\]\([^()]+\)`)
+var markdownLink = lazy.MustCompile(`\[([^\[\]]+)\]\([^()]+\)`)
 
 // describe returns the meaning and the default of k as plain text.
 func (k key) describe() string {
-	text := markdownLink.ReplaceAllString(k.meaning, "$1")
+	text := markdownLink().ReplaceAllString(k.meaning, "$1")
 	if k.standard != "" && k.standard != mandatory {
 		text += " Default: " + k.standard + "."
 	}

@@ -245,7 +245,7 @@ func (f *file) keys(n *yaml.Node, path string, keys []key) {
 			}
 			continue
 		}
-		if !likeKey.MatchString(name) {
+		if !likeKey().MatchString(name) {
 			full = joinPath(path, MaskLine(name))
 		}
 		f.noteTypo(name, names(keys))

@@ -9,6 +9,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 )
 
 // NeedsRecord reports whether an answer without records fails the check. It is false for a nil c.
@@ -56,7 +57,7 @@ func checkRecordValue(kind, value string) error {
 		switch {
 		case isAddress:
 			return fmt.Errorf("is an address, but a record of type %s has a name: write the name, or ask for type A or AAAA", kind)
-		case !domainName.MatchString(value) || len(strings.TrimSuffix(value, ".")) > 253:
+		case !domainName().MatchString(value) || len(strings.TrimSuffix(value, ".")) > 253:
 			return fmt.Errorf("must be one name in ASCII for type %s, such as host.example.org, without a priority, a port or a pattern", kind)
 		}
 	case "TXT":
@@ -67,7 +68,9 @@ func checkRecordValue(kind, value string) error {
 }
 
 // domainName also allows the root, as in a null MX (RFC 7505), and the slash of a classless reverse zone (RFC 2317).
-var domainName = regexp.MustCompile(`^(\.|[\w/-]{1,63}(\.[\w/-]{1,63})*\.?)$`)
+var domainName = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^(\.|[\w/-]{1,63}(\.[\w/-]{1,63})*\.?)$`)
+})
 
 // NeedRecords reports whether a definition is a dns check that requires a record.
 func (c Checks) NeedRecords() bool {

@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"sync"
 )
 
 // TCPCheck passes when the TCP handshake succeeds and, with Expect, the response matches. The patterns
@@ -192,7 +193,7 @@ func (c *HTTPCheck) validate() error {
 		f.addf("headers", "has %d headers, the limit is 16", len(c.Headers))
 	}
 	for _, name := range sortedKeys(c.Headers) {
-		if !headerName.MatchString(name) {
+		if !headerName().MatchString(name) {
 			f.addf("headers", "%q is not the name of a header", name)
 		}
 		f.add("headers."+name, CheckText(c.Headers[name], 1024))
@@ -211,7 +212,9 @@ func (c *HTTPCheck) validate() error {
 	return f.err()
 }
 
-var headerName = regexp.MustCompile("^[!#$%&'*+.^_`|~0-9A-Za-z-]{1,64}$") // token of RFC 9110
+var headerName = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile("^[!#$%&'*+.^_`|~0-9A-Za-z-]{1,64}$") // token of RFC 9110
+})
 
 func (c *GRPCCheck) validate() error {
 	var f fields

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/text/lazy"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -21,11 +22,11 @@ type pattern struct {
 
 var (
 	// namesBytes finds \xNN, \x{NN}, \NNN, and the control characters that YAML makes of such escapes.
-	namesBytes = regexp.MustCompile(`(^|[^\\])(\\\\)*\\(x[[:xdigit:]]{2}|x\{[[:xdigit:]]{1,2}\}|[0-3][0-7]{2})|[\x00-\x08\x0e-\x1f\x7f-\x9f]`)
+	namesBytes = lazy.MustCompile(`(^|[^\\])(\\\\)*\\(x[[:xdigit:]]{2}|x\{[[:xdigit:]]{1,2}\}|[0-3][0-7]{2})|[\x00-\x08\x0e-\x1f\x7f-\x9f]`)
 	// looksAhead finds the assertions that depend on the next byte.
-	looksAhead = regexp.MustCompile(`\$|\\[zbB]`)
+	looksAhead = lazy.MustCompile(`\$|\\[zbB]`)
 	// namesInvalid finds U+FFFD, with which an expression for text matches any byte that is not UTF-8.
-	namesInvalid = regexp.MustCompile(`(?i)\\x\{0*fffd\}|\x{fffd}`)
+	namesInvalid = lazy.MustCompile(`(?i)\\x\{0*fffd\}|\x{fffd}`)
 )
 
 // patternOf returns nil for an empty pattern, and for one that ipvs.Check.Validate refuses.
@@ -34,8 +35,8 @@ func patternOf(source string) *pattern {
 	if source == "" || err != nil {
 		return nil
 	}
-	p := &pattern{text: compiled, binary: namesBytes.MatchString(source) && !namesInvalid.MatchString(source)}
-	p.needsEnd = looksAhead.MatchString(source)
+	p := &pattern{text: compiled, binary: namesBytes().MatchString(source) && !namesInvalid().MatchString(source)}
+	p.needsEnd = looksAhead().MatchString(source)
 	if strings.HasPrefix(source, "hex:") {
 		p.exact = payloadOf(ipvs.Payload(source))
 	}

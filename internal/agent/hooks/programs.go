@@ -2,7 +2,6 @@ package hooks
 
 import (
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -10,6 +9,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/health/track"
 	"github.com/ipvs-ha/ipvs-ha/internal/model/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/model/slot"
+	"github.com/ipvs-ha/ipvs-ha/internal/text/lazy"
 )
 
 // Programs takes the tracker's remarks, drops those that the hooks explain, and adds what the checker lacks.
@@ -61,9 +61,9 @@ func MayPrepare(settings func() *configs.Config) func(track.Object) bool {
 
 var (
 	// launcher matches the words that may precede a program without doing anything else, as in "env A=1" and "sh -c".
-	launcher = regexp.MustCompile(`^((.*/)?(env|sudo|exec|sh|bash)|-[\w-]+|\w+=[\w/.:=-]*)$`)
+	launcher = lazy.MustCompile(`^((.*/)?(env|sudo|exec|sh|bash)|-[\w-]+|\w+=[\w/.:=-]*)$`)
 	// plainStart matches a call that cannot bring up a unit that is missing, masked or invalid.
-	plainStart = regexp.MustCompile(`^([\w/]*/)?systemctl( -[\w=-]+)* (start|restart|reload)( [\w@:.=\\-]+)+$`)
+	plainStart = lazy.MustCompile(`^([\w/]*/)?systemctl( -[\w=-]+)* (start|restart|reload)( [\w@:.=\\-]+)+$`)
 )
 
 // onlyStarts reports whether a command is certain to be a plain systemctl start, restart or reload.
@@ -71,10 +71,10 @@ func onlyStarts(command []string) bool {
 	line := strings.NewReplacer("&&", ";", "\n", ";").Replace(strings.Join(command, " "))
 	for call := range strings.SplitSeq(strings.Trim(line, "; "), ";") {
 		words := strings.Fields(call)
-		for len(words) > 0 && launcher.MatchString(words[0]) {
+		for len(words) > 0 && launcher().MatchString(words[0]) {
 			words = words[1:]
 		}
-		if !plainStart.MatchString(strings.Join(words, " ")) {
+		if !plainStart().MatchString(strings.Join(words, " ")) {
 			return false
 		}
 	}

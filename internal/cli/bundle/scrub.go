@@ -3,26 +3,27 @@ package bundle
 import (
 	"cmp"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/text/lazy"
 )
 
 // The secrets that the journal may hold from older releases, and the reasons that operators have given.
 var shapes = []struct {
-	pattern *regexp.Regexp
+	pattern lazy.Regexp
 	with    string
 }{
-	{regexp.MustCompile(`iha1_[\w-]+`), withheld},                                                       // a token
-	{regexp.MustCompile(`(https?://)(?:[^\s/"]*@)?([^\s/?"\\]+)(?:[/?][^\s"\\]*[^\s"\\:,;])?`), "$1$2"}, // all of a URL but its host
-	{regexp.MustCompile(`(\[\\*"/[^"\\]*\\*"),\\*".*`), "$1," + withheld + "]"},                         // the arguments in configs.CommandName
-	{regexp.MustCompile(`(command \\*"/[^"\\]*\\*"),\\*".*`), "$1," + withheld},                         // of a tracked command
-	{regexp.MustCompile(`(:\d+: (?:track|hooks|checks|vip|notify|mail)\b[^"\n]*)".*`), "$1" + withheld}, // a wrong value in the configuration
-	{regexp.MustCompile(`(?m)((?:^|\]: |\\n) {4}).*`), "$1" + withheld},                                 // its line
-	{regexp.MustCompile(`(asked for it|drained it|asked to transfer leadership to [^\s:]+|in revision \d+(?: by [^:\n]+)?): .*`), "$1: " + withheld},
-	{regexp.MustCompile(`(drained real servers?: .*?) \(.*`), "$1 " + withheld},
-	{regexp.MustCompile(`(\bevent"?[=:]"?(?:` + operations + `)\b.*?): .*`), "$1: " + withheld},
-	{regexp.MustCompile(`(\b(?:args|output|stderr|headers)"?[=:])(?:"(?:[^"\\]|\\.)*"|\S+)`), "$1" + withheld}, // of a log line
+	{lazy.MustCompile(`iha1_[\w-]+`), withheld},                                                       // a token
+	{lazy.MustCompile(`(https?://)(?:[^\s/"]*@)?([^\s/?"\\]+)(?:[/?][^\s"\\]*[^\s"\\:,;])?`), "$1$2"}, // all of a URL but its host
+	{lazy.MustCompile(`(\[\\*"/[^"\\]*\\*"),\\*".*`), "$1," + withheld + "]"},                         // the arguments in configs.CommandName
+	{lazy.MustCompile(`(command \\*"/[^"\\]*\\*"),\\*".*`), "$1," + withheld},                         // of a tracked command
+	{lazy.MustCompile(`(:\d+: (?:track|hooks|checks|vip|notify|mail)\b[^"\n]*)".*`), "$1" + withheld}, // a wrong value in the configuration
+	{lazy.MustCompile(`(?m)((?:^|\]: |\\n) {4}).*`), "$1" + withheld},                                 // its line
+	{lazy.MustCompile(`(asked for it|drained it|asked to transfer leadership to [^\s:]+|in revision \d+(?: by [^:\n]+)?): .*`), "$1: " + withheld},
+	{lazy.MustCompile(`(drained real servers?: .*?) \(.*`), "$1 " + withheld},
+	{lazy.MustCompile(`(\bevent"?[=:]"?(?:` + operations + `)\b.*?): .*`), "$1: " + withheld},
+	{lazy.MustCompile(`(\b(?:args|output|stderr|headers)"?[=:])(?:"(?:[^"\\]|\\.)*"|\S+)`), "$1" + withheld}, // of a log line
 }
 
 // operations matches the kinds of the events whose cause ends with the operator's reason.
@@ -38,7 +39,7 @@ func (s *secrets) scrub(text string) string {
 		s.replacer = strings.NewReplacer(pairs...)
 	}
 	for _, shape := range shapes {
-		text = shape.pattern.ReplaceAllString(text, shape.with)
+		text = shape.pattern().ReplaceAllString(text, shape.with)
 	}
 	return s.replacer.Replace(text)
 }

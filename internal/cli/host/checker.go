@@ -10,7 +10,6 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -22,6 +21,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/cli/session"
 	"github.com/ipvs-ha/ipvs-ha/internal/health/command"
 	"github.com/ipvs-ha/ipvs-ha/internal/model/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/text/lazy"
 	"github.com/ipvs-ha/ipvs-ha/internal/text/textfile"
 	"github.com/ipvs-ha/ipvs-ha/internal/text/withheld"
 )
@@ -89,7 +89,7 @@ an unprivileged user. If a command needs root, see ipvs-ha checker privileges.`,
 }
 
 // socketKey finds the sockets in a configuration that cannot be parsed.
-var socketKey = regexp.MustCompile(`socket["']?:\s*["']?(/[^\s"',}]+)`)
+var socketKey = lazy.MustCompile(`socket["']?:\s*["']?(/[^\s"',}]+)`)
 
 // openMemory returns the checker's memory for a configuration file. If the file has a mistake, unread, that is the error,
 // unless an earlier checker has left its commands.
@@ -109,7 +109,7 @@ func openMemory(file string, cfg configs.Config, unread error, log *slog.Logger)
 	if info, err := os.Stat(file); err == nil && info.Mode().IsRegular() {
 		data, _ := os.ReadFile(file) // then only the default is left
 		text, _ := textfile.Decode(data)
-		for _, match := range socketKey.FindAllSubmatch(text, -1) {
+		for _, match := range socketKey().FindAllSubmatch(text, -1) {
 			sockets = append(sockets, string(match[1]))
 		}
 	}

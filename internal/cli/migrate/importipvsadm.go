@@ -105,7 +105,7 @@ the servers of weight 0, which may only have been down.`,
 // isLdirectord reports whether data is an ldirectord.cf, and not a script with a variable named virtual.
 func isLdirectord(data []byte) bool {
 	text, _ := textfile.Decode(data) // the import reports the error
-	return source.Ldirectord.Match(text) && !bytes.Contains(text, []byte("ipvsadm"))
+	return source.Ldirectord().Match(text) && !bytes.Contains(text, []byte("ipvsadm"))
 }
 
 // healthNotes says what a table from ipvsadm lacks if another program has been checking its servers.

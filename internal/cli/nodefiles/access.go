@@ -80,7 +80,7 @@ func (f File) access() access {
 
 // usable reports whether the existing file can stay as it is, if its text is right.
 func (f File) usable() bool {
-	if target, _ := filepath.EvalSymlinks(f.Path); f.kind == programKind && target != f.Path && hidden.MatchString(target) {
+	if target, _ := filepath.EvalSymlinks(f.Path); f.kind == programKind && target != f.Path && hidden().MatchString(target) {
 		return false
 	}
 

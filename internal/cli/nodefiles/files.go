@@ -83,7 +83,7 @@ func (f File) difference(old string) string {
 	text := f.Path + " differs (- now, + new):\n"
 	only := func(sign, in, notIn string) {
 		others := strings.Split(notIn, "\n")
-		for line := range strings.SplitSeq(checksumLine.ReplaceAllString(in, ""), "\n") {
+		for line := range strings.SplitSeq(checksumLine().ReplaceAllString(in, ""), "\n") {
 			if line == "" || slices.Contains(others, line) {
 				continue
 			}

@@ -2,9 +2,10 @@ package nodefiles
 
 import (
 	"fmt"
-	"regexp"
 	"strings"
 	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/text/lazy"
 )
 
 // Imported is what a configuration has from keepalived.conf. It takes the place of Sync, VIP, Track and Initial.
@@ -46,7 +47,7 @@ func waiting(hooks string) string {
 
 // withHooks returns a configuration as it is after EnableHooksLine, unless it has other hooks.
 func withHooks(config string) string {
-	if hooksKey.MatchString(config) {
+	if hooksKey().MatchString(config) {
 		return config
 	}
 	return strings.ReplaceAll(config, "\n"+waitMark, "\n")
@@ -58,7 +59,7 @@ func EnableHooksLine(file string) string {
 }
 
 // hooksKey also finds the key in a file with a mistake, which an import may be meant to repair.
-var hooksKey = regexp.MustCompile(`(?mi)^["']?hooks["']? *:`)
+var hooksKey = lazy.MustCompile(`(?mi)^["']?hooks["']? *:`)
 
 // HasHooks reports whether a configuration file exists, and has hooks that do not wait.
-func HasHooks(file string) bool { return hooksKey.MatchString(existingText(file)) }
+func HasHooks(file string) bool { return hooksKey().MatchString(existingText(file)) }

@@ -3,17 +3,18 @@ package nodefiles
 import (
 	"crypto/sha256"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
 	"go.yaml.in/yaml/v4"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/text/lazy"
 )
 
 // checksumMark begins the comment with the checksums.
 const checksumMark = "# The next import tells its own values from yours by these checksums:"
 
-var checksumLine = regexp.MustCompile(`(?m)^` + checksumMark + `.*\n?`)
+var checksumLine = lazy.MustCompile(`(?m)^` + checksumMark + `.*\n?`)
 
 // sharedLists are the lists to which both the import and the operator add entries. Any other list is one value.
 var sharedLists = []string{"track", "vip.allow"}
@@ -23,7 +24,7 @@ var sharedLists = []string{"track", "vip.allow"}
 type checksums []string
 
 func checksumsIn(config string) checksums {
-	return strings.Fields(strings.TrimPrefix(checksumLine.FindString(config), checksumMark))
+	return strings.Fields(strings.TrimPrefix(checksumLine().FindString(config), checksumMark))
 }
 
 // withChecksums returns an imported configuration, which must be valid, with the comment for its values.

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -13,6 +12,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/internal/model/secret"
+	"github.com/ipvs-ha/ipvs-ha/internal/text/lazy"
 )
 
 // JoinLine returns the command that sets up another node like n, without the secret. iface is n's interface to
@@ -67,11 +67,11 @@ func likeThisCommand(command string) string {
 	return command
 }
 
-var plainWord = regexp.MustCompile(`^[\w.,:/+=-]+$`)
+var plainWord = lazy.MustCompile(`^[\w.,:/+=-]+$`)
 
 // Quote returns text as one word for a shell.
 func Quote(text string) string {
-	if plainWord.MatchString(text) {
+	if plainWord().MatchString(text) {
 		return text
 	}
 	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"

@@ -52,7 +52,7 @@ func sameConfig(a, b configs.Config) bool {
 // text returns old without and with the keys of fresh, in the same layout.
 func (m merger) text(old, fresh string) (before, after string, err error) {
 	var doc, from yaml.Node
-	dec := yaml.NewDecoder(strings.NewReader(withHooks(checksumLine.ReplaceAllString(old, ""))))
+	dec := yaml.NewDecoder(strings.NewReader(withHooks(checksumLine().ReplaceAllString(old, ""))))
 	switch err := dec.Decode(&doc); {
 	case errors.Is(err, io.EOF): // it has only comments
 		return old, strings.TrimSuffix(old, "\n") + "\n" + fresh, nil
@@ -61,18 +61,18 @@ func (m merger) text(old, fresh string) (before, after string, err error) {
 	case len(doc.Content) != 1 || doc.Content[0].Kind != yaml.MappingNode || !errors.Is(dec.Decode(new(yaml.Node)), io.EOF):
 		return "", "", errors.New("the file is not one mapping of keys")
 	}
-	if err := yaml.Unmarshal([]byte(withHooks(checksumLine.ReplaceAllString(fresh, ""))), &from); err != nil {
+	if err := yaml.Unmarshal([]byte(withHooks(checksumLine().ReplaceAllString(fresh, ""))), &from); err != nil {
 		return "", "", err
 	}
 
-	hooksWait := !hooksKey.MatchString(old)
+	hooksWait := !hooksKey().MatchString(old)
 	doc.Content[0].Style = 0 // JSON would be one line
 	if before, err = encodeConfig(&doc, hooksWait); err != nil {
 		return "", "", err
 	}
 	m.mapping(doc.Content[0], from.Content[0], "")
 	after, err = encodeConfig(&doc, hooksWait)
-	return before, after + cmp.Or(checksumLine.FindString(fresh), checksumLine.FindString(old)), err
+	return before, after + cmp.Or(checksumLine().FindString(fresh), checksumLine().FindString(old)), err
 }
 
 // encodeConfig returns the text of doc. Hooks that wait come last, as comments.

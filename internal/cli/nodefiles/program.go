@@ -5,18 +5,18 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"go.yaml.in/yaml/v4"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/text/lazy"
 	"github.com/ipvs-ha/ipvs-ha/internal/text/typed"
 )
 
 // plainUnit matches the names that YAML needs no quotes for.
-var plainUnit = regexp.MustCompile(`^[\w.@-]+$`)
+var plainUnit = lazy.MustCompile(`^[\w.@-]+$`)
 
 // ProgramUnits returns the systemd units of programs, each once. "none" stands for no program.
 func ProgramUnits(names []string) (units []string, err error) {
@@ -57,7 +57,7 @@ func unitOf(name string) (string, error) {
 
 // ProgramEntry returns the recommended entry of "track" for a unit.
 func ProgramEntry(unit string) string {
-	if !plainUnit.MatchString(unit) {
+	if !plainUnit().MatchString(unit) {
 		unit = strconv.Quote(unit)
 	}
 	return "{unit: " + unit + ", at_once: true, on_crash: move}"
@@ -94,11 +94,11 @@ func trackFlags(entries []string) (flags string) {
 }
 
 // plainEntry matches an entry with one key, which has no password.
-var plainEntry = regexp.MustCompile(`^\{(process|unit|interface|file|gateway|tcp): [^,*]+\}$`)
+var plainEntry = lazy.MustCompile(`^\{(process|unit|interface|file|gateway|tcp): [^,*]+\}$`)
 
 // PlainEntries returns the entries that --program or a KEY=VALUE of --track can have written. The others may be one host's own.
 func PlainEntries(entries []string) []string {
 	return slices.DeleteFunc(slices.Clone(entries), func(entry string) bool {
-		return programOf(entry) == "" && !plainEntry.MatchString(entry)
+		return programOf(entry) == "" && !plainEntry().MatchString(entry)
 	})
 }

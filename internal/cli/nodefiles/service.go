@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"regexp"
 	"strings"
 
 	"github.com/ipvs-ha/ipvs-ha/configs"
+	"github.com/ipvs-ha/ipvs-ha/internal/text/lazy"
 )
 
 // DefaultConfig is the configuration that the systemd units name.
@@ -22,7 +22,7 @@ const (
 )
 
 // hidden matches the paths that the units hide from the agent.
-var hidden = regexp.MustCompile(`^/(home|root|tmp|var/tmp|run/user)/`)
+var hidden = lazy.MustCompile(`^/(home|root|tmp|var/tmp|run/user)/`)
 
 // HasSystemd reports whether systemd runs this host.
 func HasSystemd() bool {

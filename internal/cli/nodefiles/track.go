@@ -9,11 +9,12 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/text/lazy"
 	"github.com/ipvs-ha/ipvs-ha/internal/text/nodeaddr"
 	"github.com/ipvs-ha/ipvs-ha/internal/text/typed"
 )
 
-var shortEntry = regexp.MustCompile(`^([a-z]+)[=:](\S+)$`)
+var shortEntry = lazy.MustCompile(`^([a-z]+)[=:](\S+)$`)
 
 // SetTrack sets the entries of "track". Each text is KEY=VALUE, or YAML for an entry or a list of entries.
 //
@@ -22,7 +23,7 @@ var shortEntry = regexp.MustCompile(`^([a-z]+)[=:](\S+)$`)
 func (n *Node) SetTrack(texts []string) error {
 	for i, text := range texts {
 		source := text
-		if m := shortEntry.FindStringSubmatch(text); m != nil && m[1] == "exec" {
+		if m := shortEntry().FindStringSubmatch(text); m != nil && m[1] == "exec" {
 			source = fmt.Sprintf("exec: [%q]", m[2])
 		} else if m != nil {
 			source = fmt.Sprintf("%s: %q", m[1], m[2])

@@ -2,7 +2,6 @@ package report
 
 import (
 	"fmt"
-	"regexp"
 	"strings"
 	"time"
 
@@ -10,13 +9,14 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
 	"github.com/ipvs-ha/ipvs-ha/internal/cli/session"
+	"github.com/ipvs-ha/ipvs-ha/internal/text/lazy"
 	"github.com/ipvs-ha/ipvs-ha/internal/text/typed"
 )
 
 const sinceForms = `a time such as 03:00 or "03:00 UTC", an age such as 2h or "1 hour ago", a date such as yesterday, 2026-12-24 or "2026-12-24 03:00", or an event id`
 
 // dateForm matches a date with an optional time, whether or not they exist. A month or another order is no id either.
-var dateForm = regexp.MustCompile(`^(\d{4}-\d\d?(-\d\d?)?|\d\d?-\d\d?-\d{4})([T ]\d\d?:.*)?$`)
+var dateForm = lazy.MustCompile(`^(\d{4}-\d\d?(-\d\d?)?|\d\d?-\d\d?-\d{4})([T ]\d\d?:.*)?$`)
 
 // readSince is parseSince for the flag of cmd. It warns of a value that is probably a mistake.
 func readSince(cmd *cobra.Command, text string) (time.Time, api.Position, error) {
@@ -34,7 +34,7 @@ func parseSince(text string, now time.Time) (time.Time, api.Position, error) {
 	if ok && !at.After(now) {
 		return at, nil, nil
 	}
-	if ids, err := api.ParsePosition(text); err == nil && !dateForm.MatchString(text) && !strings.Contains(text, ":") {
+	if ids, err := api.ParsePosition(text); err == nil && !dateForm().MatchString(text) && !strings.Contains(text, ":") {
 		return time.Time{}, ids, nil
 	}
 	if ok {

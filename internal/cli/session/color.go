@@ -2,10 +2,10 @@ package session
 
 import (
 	"os"
-	"regexp"
 
 	"github.com/spf13/cobra"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/text/lazy"
 	"github.com/ipvs-ha/ipvs-ha/internal/text/source"
 )
 
@@ -19,11 +19,11 @@ const (
 // have two spaces before them.
 var colors = []struct {
 	color string
-	parts *regexp.Regexp
+	parts lazy.Regexp
 }{
-	{red, regexp.MustCompile(`(?m)^-.*$|NOBODY SERVES|TWO OWNERS|OUTAGE|a check fails on every[a-z ]*|  (nobody|outage|check fails|failing|down|unreachable|not serving|withdrawn)\b`)},
-	{green, regexp.MustCompile(`(?m)^\+.*$|  (active|owner|anycast|up|serving|served)\b`)},
-	{yellow, regexp.MustCompile(`(?m)^attention:`)},
+	{red, lazy.MustCompile(`(?m)^-.*$|NOBODY SERVES|TWO OWNERS|OUTAGE|a check fails on every[a-z ]*|  (nobody|outage|check fails|failing|down|unreachable|not serving|withdrawn)\b`)},
+	{green, lazy.MustCompile(`(?m)^\+.*$|  (active|owner|anycast|up|serving|served)\b`)},
+	{yellow, lazy.MustCompile(`(?m)^attention:`)},
 }
 
 // colored reports whether the output of cmd is colored.
@@ -37,7 +37,7 @@ func (o *Options) Paint(cmd *cobra.Command, text string) string {
 		return text
 	}
 	for _, c := range colors {
-		text = c.parts.ReplaceAllString(text, c.color+"$0"+plain)
+		text = c.parts().ReplaceAllString(text, c.color+"$0"+plain)
 	}
 	return text
 }

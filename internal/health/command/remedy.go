@@ -4,12 +4,12 @@ import (
 	"errors"
 	"io"
 	"os"
-	"regexp"
 	"slices"
 	"strings"
-	"sync"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/text/lazy"
 )
 
 // limitedHeader marks the responses of a checker that lacks some of root's rights.
@@ -26,33 +26,28 @@ const beforePath = `(?m)(?:^|[\s"'=:(<])`
 
 var (
 	// denied matches the words of the C library, systemctl, sudo and scripts for missing rights. The checker sets no locale.
-	denied = lazily(`(?im)permission denied|read-only file system|operation not permitted|` +
+	denied = lazy.MustCompile(`(?im)permission denied|read-only file system|operation not permitted|` +
 		`^failed to .*: (access denied|interactive authentication required)|"no new privileges"|effective uid is not 0|` +
 		`(must|need to|have to) be (run as )?root|(requires?|needs?) (root|superuser) (privileges|rights)`)
 
 	// deniedElsewhere matches the same words in a refusal by ssh's server or by PostgreSQL, which root would get too.
-	deniedElsewhere = lazily(`Permission denied(, please try again| \((publickey|password|keyboard-|gssapi-|hostbased))|permission denied (for|to) `)
+	deniedElsewhere = lazy.MustCompile(`Permission denied(, please try again| \((publickey|password|keyboard-|gssapi-|hostbased))|permission denied (for|to) `)
 
 	// hiddenPath matches a path that the sandbox replaces or closes.
-	hiddenPath = lazily(beforePath + `/(home|root|tmp|var/tmp|run/user)/`)
-	anyPath    = lazily(beforePath + `(/[\w.@/-]+)`)
+	hiddenPath = lazy.MustCompile(beforePath + `/(home|root|tmp|var/tmp|run/user)/`)
+	anyPath    = lazy.MustCompile(beforePath + `(/[\w.@/-]+)`)
 
 	// needsRights matches a call that cannot work in the sandbox. Most of these just find no process there.
 	needsRights = callOf(`pidof|pgrep|pkill|killall|ps|kill +-0|fuser|lsof|sudo|su|runuser|arping|ipvsadm|ip6?tables|nft|` +
 		`systemctl +(-\S+ +)*(start|stop|restart|reload)`)
 	pings = callOf(`ping6?`)
 
-	comment = lazily(`(?m)^\s*#.*`)
+	comment = lazy.MustCompile(`(?m)^\s*#.*`)
 )
 
-// lazily compiles an expression at its first use, so that it does not delay each start of the program.
-func lazily(expression string) func() *regexp.Regexp {
-	return sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(expression) })
-}
-
 // callOf matches one of the programs where a shell expects a command, and so not in "redis-cli ping".
-func callOf(programs string) func() *regexp.Regexp {
-	return lazily("(?m)(^|[;&|({!`]|" + `\s-c |\b(if|then|else|do|while|until|exec|timeout +\S+) )\s*(/\S*/)?(` + programs + `)($|[\s;)])`)
+func callOf(programs string) lazy.Regexp {
+	return lazy.MustCompile("(?m)(^|[;&|({!`]|" + `\s-c |\b(if|then|else|do|while|until|exec|timeout +\S+) )\s*(/\S*/)?(` + programs + `)($|[\s;)])`)
 }
 
 // maxScript is the number of bytes of a script that hindered reads.

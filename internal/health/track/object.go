@@ -5,11 +5,11 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"net/netip"
-	"regexp"
 	"strings"
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/model/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/text/lazy"
 	"github.com/ipvs-ha/ipvs-ha/internal/text/source"
 	"github.com/ipvs-ha/ipvs-ha/internal/text/withheld"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
@@ -190,7 +190,7 @@ func (o Object) ID() string {
 }
 
 // spacedPath matches what follows the first space in a path such as /opt/My Tools/check.
-var spacedPath = regexp.MustCompile(`^\w[\w .]*(/[\w.-]+)+$`)
+var spacedPath = lazy.MustCompile(`^\w[\w .]*(/[\w.-]+)+$`)
 
 // Summary returns the key of o in a configuration, and a name by which hosts can compare it. The name
 // leaves out the host's own address, and arguments and queries, which may contain passwords.
@@ -222,7 +222,7 @@ func (o Object) summary(own netip.Addr) (kind, name string) {
 	case c.Exec != nil:
 		program, _, _ := strings.Cut(strings.TrimPrefix(c.Exec.Run, `["`), `"`)
 		// Arguments may be in the same item by mistake. A directory with a space must keep its name from older releases.
-		if first, rest, _ := strings.Cut(program, " "); !spacedPath.MatchString(rest) {
+		if first, rest, _ := strings.Cut(program, " "); !spacedPath().MatchString(rest) {
 			program = first
 		}
 		return "exec", program

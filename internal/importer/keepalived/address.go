@@ -3,10 +3,10 @@ package keepalived
 import (
 	"errors"
 	"net/netip"
-	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/text/lazy"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -61,9 +61,9 @@ func (c *converter) virtualAddress(entry *statement, i *instance) {
 
 // The usual names of interfaces without ARP.
 var (
-	fallbackName = regexp.MustCompile(`^(tunl|ip6tnl|sit|gre|ip6gre)0$`) // the kernel makes these, and they have no peer
-	tunnelName   = regexp.MustCompile(`^(tunl|ip6tnl|sit|gre|ip6gre)\d+$`)
-	routedName   = regexp.MustCompile(`^(lo|dummy\d*)$`)
+	fallbackName = lazy.MustCompile(`^(tunl|ip6tnl|sit|gre|ip6gre)0$`) // the kernel makes these, and they have no peer
+	tunnelName   = lazy.MustCompile(`^(tunl|ip6tnl|sit|gre|ip6gre)\d+$`)
+	routedName   = lazy.MustCompile(`^(lo|dummy\d*)$`)
 )
 
 // leaveTunnel deals with a VIP on an interface that cannot announce it. Directors that are real servers too have it on
@@ -72,12 +72,12 @@ var (
 func (c *converter) leaveTunnel(v *address) {
 	switch own := v.in.interfaceName; {
 	case v.interfaceName == own:
-	case fallbackName.MatchString(v.interfaceName):
+	case fallbackName().MatchString(v.interfaceName):
 		c.notes.add(Differs, v.at, "dev", "%s cannot announce a move to the neighbours, so %s is on %s, the interface of the instance", v.interfaceName, v.prefix.Addr(), own)
 		v.interfaceName = own
-	case tunnelName.MatchString(v.interfaceName):
+	case tunnelName().MatchString(v.interfaceName):
 		c.notes.add(Todo, v.at, "dev", "%s stays on the tunnel %s, which cannot announce a move; if neighbours on %s must reach it, remove \"dev %[2]s\" and import again", v.prefix.Addr(), v.interfaceName, own)
-	case routedName.MatchString(v.interfaceName):
+	case routedName().MatchString(v.interfaceName):
 		c.notes.add(Todo, v.at, "dev", "%s cannot announce a move to the neighbours; unless all clients reach %s by a route, remove \"dev %[1]s\" and import again", v.interfaceName, v.prefix.Addr())
 	}
 }

@@ -2,17 +2,17 @@ package keepalived
 
 import (
 	"net/netip"
-	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/text/lazy"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
 const anycastName = "anycast"
 
 // addressCommand matches a command that only adds or deletes an address, on an interface that answers no ARP.
-var addressCommand = regexp.MustCompile(`^(?:/\S*/)?ip (?:-[46] )?(?:a|ad|add|addr|address) (a|ad|add|replace|d|de|del|delete) (\S+) dev (?:lo|dummy\d*)$`)
+var addressCommand = lazy.MustCompile(`^(?:/\S*/)?ip (?:-[46] )?(?:a|ad|add|addr|address) (a|ad|add|replace|d|de|del|delete) (\S+) dev (?:lo|dummy\d*)$`)
 
 // anycast converts services whose quorum_up and quorum_down only add and delete their address. A routing daemon
 // announces such an address from each host, which is what a group without a fallback does. Other services keep their commands.
@@ -74,7 +74,7 @@ func changesAddress(v *statement, keyword string, a netip.Addr) bool {
 		return false
 	}
 	args, user := found[0].Command() // if it is no such command, healthHook converts it
-	parts := addressCommand.FindStringSubmatch(strings.Join(args, " "))
+	parts := addressCommand().FindStringSubmatch(strings.Join(args, " "))
 	if parts == nil || strings.HasPrefix(parts[1], "d") != (keyword == "quorum_down") || len(user) > 2 || slices.ContainsFunc(user, func(name string) bool { return name != "root" }) {
 		return false
 	}

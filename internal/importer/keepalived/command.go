@@ -2,10 +2,10 @@ package keepalived
 
 import (
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/text/lazy"
 	"github.com/ipvs-ha/ipvs-ha/internal/text/limits"
 )
 
@@ -25,16 +25,16 @@ func commandOf(args []string) (yaml string, ok bool) {
 func opensFile(args []string) bool { return strings.HasPrefix(args[0], "</") }
 
 // shellOnly matches the first word of a command for which only a shell has a meaning.
-var shellOnly = regexp.MustCompile(`^(\[\[|[!{.:<>]|[(<>].*|\w+=.*|if|for|while|until|case|cd|exit|exec|eval|export|source|set|command|type)$`)
+var shellOnly = lazy.MustCompile(`^(\[\[|[!{.:<>]|[(<>].*|\w+=.*|if|for|while|until|case|cd|exit|exec|eval|export|source|set|command|type)$`)
 
 // needsShell reports whether keepalived finds no program for a command, and therefore never runs it.
-func needsShell(args []string) bool { return !opensFile(args) && shellOnly.MatchString(args[0]) }
+func needsShell(args []string) bool { return !opensFile(args) && shellOnly().MatchString(args[0]) }
 
 // shellOperator matches an argument that its author meant for a shell.
-var shellOperator = regexp.MustCompile(`^(\|\|?|&&?|;|[12&]?>.*|<|</.*)$`)
+var shellOperator = lazy.MustCompile(`^(\|\|?|&&?|;|[12&]?>.*|<|</.*)$`)
 
 // hiddenPath matches a path that the systemd units hide, in an argument.
-var hiddenPath = regexp.MustCompile(`(?:^|[\s=<>'"])((?:/tmp|/var/tmp|/home|/root|/run/user)/[^\s'";&|)]*)`)
+var hiddenPath = lazy.MustCompile(`(?:^|[\s=<>'"])((?:/tmp|/var/tmp|/home|/root|/run/user)/[^\s'";&|)]*)`)
 
 const (
 	needsRoot      = `needs root, which the checker's commands lack until you run ipvs-ha checker privileges root; see "Privileged commands" in docs/reference/hooks.md`
@@ -43,7 +43,7 @@ const (
 
 // needs says what programs lack in the checker's systemd unit.
 var needs = []struct {
-	command *regexp.Regexp
+	command lazy.Regexp
 	text    string
 }{
 	{programs(`(sudo|su|runuser)`), `cannot change the user when the checker runs it; remove it, and see "Privileged commands" in docs/reference/hooks.md`},
@@ -54,19 +54,19 @@ var needs = []struct {
 }
 
 // programs matches pattern where a command may begin, also in the argument of sh -c.
-func programs(pattern string) *regexp.Regexp {
-	return regexp.MustCompile(`(?:^|[;&|(!]|\s-c\s|\bsudo\s)\s*(?:/[\w/]*/)?` + pattern + `(?:$|[\s;&|)])`)
+func programs(pattern string) lazy.Regexp {
+	return lazy.MustCompile(`(?:^|[;&|(!]|\s-c\s|\bsudo\s)\s*(?:/[\w/]*/)?` + pattern + `(?:$|[\s;&|)])`)
 }
 
 // noteCommand notes why a command may not do what its author wants when the checker runs it.
 func (c *converter) noteCommand(at line, keyword string, args []string) {
-	if i := slices.IndexFunc(args[1:], shellOperator.MatchString); i >= 0 && !opensFile(args) {
+	if i := slices.IndexFunc(args[1:], shellOperator().MatchString); i >= 0 && !opensFile(args) {
 		c.notes.add(Ignored, at, keyword, "keepalived uses no shell, so %s gets %q and the words after it as arguments, and does so here too. For a shell, write the command as [/bin/sh, -c, \"...\"]", args[0], args[1+i])
 	}
 	text := strings.Join(args, " ")
 	c.noteHidden(at, keyword, text)
 	for _, need := range needs {
-		if found := need.command.FindStringSubmatch(text); found != nil {
+		if found := need.command().FindStringSubmatch(text); found != nil {
 			c.notes.add(Todo, at, keyword, "%s %s", found[1], need.text)
 		}
 	}
@@ -74,7 +74,7 @@ func (c *converter) noteCommand(at line, keyword string, args []string) {
 
 // noteHidden notes the paths in text that the agent and the checker cannot see.
 func (c *converter) noteHidden(at line, keyword, text string) {
-	for _, found := range hiddenPath.FindAllStringSubmatch(text, limits.Arguments) {
+	for _, found := range hiddenPath().FindAllStringSubmatch(text, limits.Arguments) {
 		c.notes.add(Todo, at, keyword, "the systemd units of ipvs-ha hide %s; move it, such as to /run or /usr/local/bin, and change the path in the configuration", found[1])
 	}
 }

@@ -4,9 +4,10 @@ import (
 	"cmp"
 	"net/netip"
 	"os"
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/text/lazy"
 )
 
 // effects are what a command or a script seems to do. Each text is the first part that shows it, or empty.
@@ -44,15 +45,15 @@ func union[T comparable](list, more []T) []T {
 
 var (
 	// message matches a command that only prints or sends its arguments.
-	message = regexp.MustCompile(`(^|[;&|(){:]|(?:^|\s)(?:then|else|do|sudo|-c)\s)\s*(?:[\w/]*/)?(?:echo|printf?|log\w*|mailx?|wall)[\s(](?:"[^"]*"|'[^']*'|[^;&|"'#])*`)
+	message = lazy.MustCompile(`(^|[;&|(){:]|(?:^|\s)(?:then|else|do|sudo|-c)\s)\s*(?:[\w/]*/)?(?:echo|printf?|log\w*|mailx?|wall)[\s(](?:"[^"]*"|'[^']*'|[^;&|"'#])*`)
 	// pipeToShell matches a pipe into a program that runs the printed text.
-	pipeToShell = regexp.MustCompile(`\|\s*(?:[\w/]*/)?(?:at|batch|(?:ba)?sh)\b`)
-	assignment  = regexp.MustCompile(`^\s*(?:(?:export|local|readonly)\s+)?(\w+)=(.*)`)
+	pipeToShell = lazy.MustCompile(`\|\s*(?:[\w/]*/)?(?:at|batch|(?:ba)?sh)\b`)
+	assignment  = lazy.MustCompile(`^\s*(?:(?:export|local|readonly)\s+)?(\w+)=(.*)`)
 	joinLines   = strings.NewReplacer("\\\r\n", " ", "\\\n", " ")
 	// plain also turns a list of arguments, as in Python, into a command, and [k]eepalived into its name.
 	plain = strings.NewReplacer("&&", ";", " & ", ";", "||", ";", `"`, "", `'`, "", "[", "", "]", "", ",", " ", "\t", " ")
 
-	stopKeepalived = regexp.MustCompile(strings.ReplaceAll(strings.Join([]string{
+	stopKeepalived = lazy.MustCompile(strings.ReplaceAll(strings.Join([]string{
 		`\b(?:stop|restart|(?:disable|mask) --now|--now (?:disable|mask)) (?:[\w@.=-]+ )*NAME`,
 		`\b(?:pkill|killall|killproc) (?:[\w@./=^ -]*[ /^])?NAME`,
 		`\bkill .*\bNAME`,
@@ -60,15 +61,15 @@ var (
 		`\bkeepalived(?:\.service)? +(?:stop|restart)\b`,
 	}, "|"), "NAME", `keepalived(?:\.service|\.pid|@[\w.-]*)?(?:$|[\s$)|&>`+"`"+`])`))
 	// harmlessSignal matches the signals that only test, reload or dump keepalived.
-	harmlessSignal = regexp.MustCompile(`(?i)kill\w* (?:[^|]* )?(?:-|-s *|--signal[ =])(?:0|1|10|12|(?:SIG)?(?:HUP|USR[12])|\$\(keepalived)\b`)
+	harmlessSignal = lazy.MustCompile(`(?i)kill\w* (?:[^|]* )?(?:-|-s *|--signal[ =])(?:0|1|10|12|(?:SIG)?(?:HUP|USR[12])|\$\(keepalived)\b`)
 
-	changeIPVS    = regexp.MustCompile(`\bipvsadm(?:-restore\b| +(?:-[AEDCRaed]|--(?:add|edit|delete|clear|restore|set|start|stop)[a-z-]*|\$\S+))`)
-	changeAddress = regexp.MustCompile(`\b(?:ip +(?:-\S+ +)*a(?:d|dd|ddr|ddress)? +(?:a|add|replace|d|del|delete|\$\S+) |ifconfig +\S+ +(?:inet6? +)?(?:add +|del +)?) *(\S+)`)
+	changeIPVS    = lazy.MustCompile(`\bipvsadm(?:-restore\b| +(?:-[AEDCRaed]|--(?:add|edit|delete|clear|restore|set|start|stop)[a-z-]*|\$\S+))`)
+	changeAddress = lazy.MustCompile(`\b(?:ip +(?:-\S+ +)*a(?:d|dd|ddr|ddress)? +(?:a|add|replace|d|del|delete|\$\S+) |ifconfig +\S+ +(?:inet6? +)?(?:add +|del +)?) *(\S+)`)
 
 	// stopping matches a command that stops programs. One of its groups has their names.
-	stopping = regexp.MustCompile(`\b(?:(?:systemctl|docker|podman|supervisorctl)(?: +-\S+)* +stop|(?:killall|pkill)(?: +-(?:9|f|x|q|TERM|KILL))*)((?: +\w[\w@.-]*)+)|(?:\bservice +|/init\.d/)([\w@.-]+) +stop\b`)
+	stopping = lazy.MustCompile(`\b(?:(?:systemctl|docker|podman|supervisorctl)(?: +-\S+)* +stop|(?:killall|pkill)(?: +-(?:9|f|x|q|TERM|KILL))*)((?: +\w[\w@.-]*)+)|(?:\bservice +|/init\.d/)([\w@.-]+) +stop\b`)
 	// cloudMove matches a request to a provider to move an address or a route.
-	cloudMove = regexp.MustCompile(`(?i)associate.address|assign.(private.)?ip|replace.route|/(floating|reserved|elastic|failover).?ips?/|floating ip set|\b(gcloud compute|az network|hcloud|doctl)\b`)
+	cloudMove = lazy.MustCompile(`(?i)associate.address|assign.(private.)?ip|replace.route|/(floating|reserved|elastic|failover).?ips?/|floating ip set|\b(gcloud compute|az network|hcloud|doctl)\b`)
 )
 
 // effectsIn searches a script, or a command, line by line. It knows the variables that lines before have set.
@@ -85,11 +86,11 @@ func effectsIn(text string) (e effects) {
 	}
 	for line := range strings.Lines(joinLines.Replace(text)) {
 		line = strings.TrimSpace(line)
-		if containsAny(line, "echo", "print", "log", "mail", "wall") && !pipeToShell.MatchString(line) {
-			line = message.ReplaceAllString(line, "$1 ")
+		if containsAny(line, "echo", "print", "log", "mail", "wall") && !pipeToShell().MatchString(line) {
+			line = message().ReplaceAllString(line, "$1 ")
 		}
 		line = os.Expand(withoutComment(line), expand)
-		if found := assignment.FindStringSubmatch(line); found != nil {
+		if found := assignment().FindStringSubmatch(line); found != nil {
 			variables[found[1]] = strings.TrimSpace(found[2])
 		}
 		for _, command := range commandsIn(line) {
@@ -118,23 +119,23 @@ func containsAny(text string, parts ...string) bool {
 
 // search adds the effects of one command or pipeline.
 func (e *effects) search(command string) {
-	if strings.Contains(command, "keepalived") && stopKeepalived.MatchString(command) && !harmlessSignal.MatchString(command) {
+	if strings.Contains(command, "keepalived") && stopKeepalived().MatchString(command) && !harmlessSignal().MatchString(command) {
 		e.stopsKeepalived = cmp.Or(e.stopsKeepalived, command)
 	}
 	if strings.Contains(command, "ipvsadm") {
-		e.runsIpvsadm = cmp.Or(e.runsIpvsadm, changeIPVS.FindString(command))
+		e.runsIpvsadm = cmp.Or(e.runsIpvsadm, changeIPVS().FindString(command))
 	}
 	if containsAny(strings.ToLower(command), "associate", "assign", "replace", "floating", "reserved", "elastic", "failover", "cloud", "az network", "doctl") {
-		e.movesInCloud = cmp.Or(e.movesInCloud, cloudMove.FindString(command))
+		e.movesInCloud = cmp.Or(e.movesInCloud, cloudMove().FindString(command))
 	}
 	if containsAny(command, "ip a", "ip -", "ifconfig") {
-		if found := changeAddress.FindStringSubmatch(command); found != nil {
+		if found := changeAddress().FindStringSubmatch(command); found != nil {
 			e.addresses = union(e.addresses, addressesIn(command))
 			e.anyAddress = e.anyAddress || strings.HasPrefix(found[1], "$")
 		}
 	}
 	if containsAny(command, "stop", "kill") {
-		for _, found := range stopping.FindAllStringSubmatch(command, -1) {
+		for _, found := range stopping().FindAllStringSubmatch(command, -1) {
 			e.stopped = union(e.stopped, wordsOf(cmp.Or(found[1], found[2])))
 		}
 	}

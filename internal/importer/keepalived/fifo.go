@@ -81,7 +81,7 @@ func (c *converter) fifoPath(f *fifo, taken map[string]bool) string {
 	if path.Dir(f.path) == fifoDirectory {
 		return f.path
 	}
-	if f.reader == "" && !hiddenPath.MatchString(f.path) {
+	if f.reader == "" && !hiddenPath().MatchString(f.path) {
 		c.notes.add(Todo, f.Line, f.Keyword(), "the agent's systemd unit does not let it create the FIFO there. When keepalived has stopped, run: %s",
 			verbatim("echo "+shellQuote("p "+f.path+" 0644 ipvs-ha ipvs-ha")+" >>/etc/tmpfiles.d/notify-fifo.conf && systemd-tmpfiles --create notify-fifo.conf"))
 		return f.path

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/text/lazy"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -171,7 +172,7 @@ var regexFlags = map[string]string{
 }
 
 // endsWithDollar matches a pattern whose last character is an anchor.
-var endsWithDollar = regexp.MustCompile(`(^|[^\\])(\\\\)*\$$`)
+var endsWithDollar = lazy.MustCompile(`(^|[^\\])(\\\\)*\$$`)
 
 // regex returns the pattern of the url u in the syntax of RE2, or "" if it has no equivalent.
 func (c *converter) regex(u *statement, pattern string, options []string) string {
@@ -188,7 +189,7 @@ func (c *converter) regex(u *statement, pattern string, options []string) string
 		return ""
 	}
 	c.notes.add(Differs, u.Line, "regex", "keepalived also searches the status line and the headers; here the pattern sees only the first 64 KiB of the body")
-	if endsWithDollar.MatchString(pattern) && !slices.Contains(options, "multiline") && !slices.Contains(options, "dollar_endonly") {
+	if endsWithDollar().MatchString(pattern) && !slices.Contains(options, "multiline") && !slices.Contains(options, "dollar_endonly") {
 		pattern = strings.TrimSuffix(pattern, "$") + `\n?$` // PCRE also matches before a last line break
 	}
 	if flags != "" {

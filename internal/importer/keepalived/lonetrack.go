@@ -4,12 +4,12 @@ import (
 	"cmp"
 	"fmt"
 	"net/netip"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/model/slot"
+	"github.com/ipvs-ha/ipvs-ha/internal/text/lazy"
 	"github.com/ipvs-ha/ipvs-ha/internal/text/limits"
 	"github.com/ipvs-ha/ipvs-ha/internal/text/shorten"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
@@ -168,7 +168,7 @@ func (c *converter) selfTest(s loneService, check ipvs.Check, advice *sentences)
 	return ""
 }
 
-var addressLike = regexp.MustCompile(`\d+(\.\d+){3}|[\da-f]*(:[\da-f]*){2,}`)
+var addressLike = lazy.MustCompile(`\d+(\.\d+){3}|[\da-f]*(:[\da-f]*){2,}`)
 
 // selfCommand returns the keys that run the MISC_CHECK from which check was made, with a loopback address for the server's.
 func (c *converter) selfCommand(s loneService, check *ipvs.ExecCheck, advice *sentences) string {
@@ -182,7 +182,7 @@ func (c *converter) selfCommand(s loneService, check *ipvs.ExecCheck, advice *se
 		}
 		args := slices.Clone(p.command)
 		for i := points(1, !opensFile(args)); i < len(args); i++ {
-			args[i] = addressLike.ReplaceAllStringFunc(args[i], func(text string) string {
+			args[i] = addressLike().ReplaceAllStringFunc(args[i], func(text string) string {
 				if text == s.host().String() {
 					return loopback(s.host()).String()
 				}

@@ -4,10 +4,10 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/text/lazy"
 	"github.com/ipvs-ha/ipvs-ha/internal/text/shorten"
 	"github.com/ipvs-ha/ipvs-ha/internal/text/source"
 )
@@ -164,11 +164,11 @@ func (n *Note) keepWhole(part verbatim) {
 }
 
 // authPass also matches the usual misspellings of auth_pass.
-var authPass = regexp.MustCompile(`(?i)auth?[_ -]?pa?s+(word|wd)?`)
+var authPass = lazy.MustCompile(`(?i)auth?[_ -]?pa?s+(word|wd)?`)
 
 // withoutPassword cuts a line before the password of VRRP, because people paste notes into bug reports.
 func withoutPassword(text string) string {
-	if at := authPass.FindStringIndex(text); at != nil {
+	if at := authPass().FindStringIndex(text); at != nil {
 		return text[:at[1]]
 	}
 	return text

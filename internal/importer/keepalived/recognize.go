@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/importer/keepalived/internal/syntax"
+	"github.com/ipvs-ha/ipvs-ha/internal/text/lazy"
 	"github.com/ipvs-ha/ipvs-ha/internal/text/limits"
 	"github.com/ipvs-ha/ipvs-ha/internal/text/typed"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
@@ -149,21 +150,21 @@ func (o options) limited(b builtin, flags ...string) builtin {
 
 var (
 	// discardedOutput matches redirections at the end of a line that leave the exit status as it is.
-	discardedOutput = regexp.MustCompile(`(\s+([12]?>\s*/dev/null|2>&1))+\s*$`)
+	discardedOutput = lazy.MustCompile(`(\s+([12]?>\s*/dev/null|2>&1))+\s*$`)
 	// simpleCommand matches words that a shell does not expand.
-	simpleCommand = regexp.MustCompile(`^([\w ./:=@%+,!-]|'[^'\\]*'|"[^"\\$` + "`" + `]*"|\[ | \])+$`)
-	devTCP        = regexp.MustCompile(`^\s*(?::\s*|exec [3-9])?(?:<|>|<>)\s*/dev/tcp/([^/\s]+)/(\d+)\s*$`)
+	simpleCommand = lazy.MustCompile(`^([\w ./:=@%+,!-]|'[^'\\]*'|"[^"\\$` + "`" + `]*"|\[ | \])+$`)
+	devTCP        = lazy.MustCompile(`^\s*(?::\s*|exec [3-9])?(?:<|>|<>)\s*/dev/tcp/([^/\s]+)/(\d+)\s*$`)
 )
 
 // recognizeShell recognizes the argument of sh -c.
 func recognizeShell(shell, script string) builtin {
-	script = discardedOutput.ReplaceAllString(script, "")
+	script = discardedOutput().ReplaceAllString(script, "")
 	if b := recognizeDevTCP(script); b.keys != "" && shell == "bash" {
 		return b
 	}
 	script, not := strings.CutPrefix(strings.TrimSpace(script), "! ")
 	args := syntax.ShellWords(script, false)
-	if len(args) == 0 || !simpleCommand.MatchString(script) {
+	if len(args) == 0 || !simpleCommand().MatchString(script) {
 		return builtin{}
 	}
 	b := recognize(args)
@@ -176,7 +177,7 @@ func recognizeShell(shell, script string) builtin {
 
 // recognizeDevTCP recognizes "</dev/tcp/HOST/PORT" of bash.
 func recognizeDevTCP(script string) builtin {
-	if found := devTCP.FindStringSubmatch(script); found != nil {
+	if found := devTCP().FindStringSubmatch(script); found != nil {
 		return port(found[1], found[2])
 	}
 	return builtin{}
@@ -201,10 +202,10 @@ func processLike(pattern, match string) builtin {
 }
 
 // portablePattern matches the regular expressions that mean the same to the C library and to Go.
-var portablePattern = regexp.MustCompile(`^([\w /:=@%,.*+|^$()-]|\\\.|\[[\w.^-]+\])+$`)
+var portablePattern = lazy.MustCompile(`^([\w /:=@%,.*+|^$()-]|\\\.|\[[\w.^-]+\])+$`)
 
 func recognizePgrep(o options) builtin {
-	if len(o.operands) != 1 || !portablePattern.MatchString(o.operands[0]) {
+	if len(o.operands) != 1 || !portablePattern().MatchString(o.operands[0]) {
 		return builtin{}
 	}
 	pattern, match := o.operands[0], "pattern"
@@ -220,10 +221,10 @@ func recognizePgrep(o options) builtin {
 	return processLike(pattern, match)
 }
 
-var unitName = regexp.MustCompile(`^\w[\w:@.-]{0,200}$`)
+var unitName = lazy.MustCompile(`^\w[\w:@.-]{0,200}$`)
 
 func unitNamed(name string) builtin {
-	if !unitName.MatchString(name) || strings.Trim(name, "0123456789") == "" { // a number is a process id
+	if !unitName().MatchString(name) || strings.Trim(name, "0123456789") == "" { // a number is a process id
 		return builtin{}
 	}
 	if !typed.HasUnitType(name) {
@@ -270,7 +271,7 @@ func recognizePing(args []string) builtin {
 }
 
 // plainURL matches URLs that curl neither expands nor rewrites.
-var plainURL = regexp.MustCompile(`^https?://(\[[0-9a-f:]+\]|[\w.]+)(:\d+)?(/[\w./?&=,:+~-]*)?$`)
+var plainURL = lazy.MustCompile(`^https?://(\[[0-9a-f:]+\]|[\w.]+)(:\d+)?(/[\w./?&=,:+~-]*)?$`)
 
 // recognizeCurl recognizes a plain GET request. The probe follows no redirects and verifies no certificate.
 func recognizeCurl(args []string) builtin {
@@ -283,7 +284,7 @@ func recognizeCurl(args []string) builtin {
 		text = "http://" + text
 	}
 	u, err := url.Parse(text)
-	if err != nil || !plainURL.MatchString(text) || strings.Contains(u.Path, "/.") || len(text) > limits.UnixName ||
+	if err != nil || !plainURL().MatchString(text) || strings.Contains(u.Path, "/.") || len(text) > limits.UnixName ||
 		u.Scheme == "https" && !o.has("-k", "--insecure") || port(u.Hostname(), cmp.Or(u.Port(), "80")).keys == "" {
 		return builtin{}
 	}

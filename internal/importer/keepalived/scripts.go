@@ -2,9 +2,10 @@ package keepalived
 
 import (
 	"path"
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/text/lazy"
 )
 
 // maxScripts limits the files that the import reads as scripts.
@@ -24,21 +25,21 @@ type script struct {
 
 var (
 	// launcher matches programs that run another, which one of their arguments names.
-	launcher = regexp.MustCompile(`^(sudo|su|runuser|env|exec|nohup|setsid|nice|ionice|timeout|flock|(ba|da|k|z|a)?sh|busybox|python[\d.]*|perl|ruby|php)$`)
+	launcher = lazy.MustCompile(`^(sudo|su|runuser|env|exec|nohup|setsid|nice|ionice|timeout|flock|(ba|da|k|z|a)?sh|busybox|python[\d.]*|perl|ruby|php)$`)
 	// systemProgram matches the programs of a distribution, which are no scripts of the administrator.
-	systemProgram = regexp.MustCompile(`^(/usr)?/s?bin/[^/.]+$|^/etc/(rc\.d/)?init\.d/`)
+	systemProgram = lazy.MustCompile(`^(/usr)?/s?bin/[^/.]+$|^/etc/(rc\.d/)?init\.d/`)
 )
 
 // programsOf returns the paths of the programs that a command starts, also behind an interpreter or sudo, or in sh -c.
 func programsOf(args []string) (paths []string) {
-	if len(args) > 0 && path.IsAbs(args[0]) && !launcher.MatchString(path.Base(args[0])) {
+	if len(args) > 0 && path.IsAbs(args[0]) && !launcher().MatchString(path.Base(args[0])) {
 		return []string{path.Clean(args[0])} // it may contain spaces
 	}
 	for _, command := range commandsIn(strings.Join(args, " ")) {
 		launched, lock := false, false
 		for word := range strings.FieldsSeq(command) {
 			switch name := path.Base(word); {
-			case launcher.MatchString(name):
+			case launcher().MatchString(name):
 				launched, lock = true, name == "flock"
 				continue
 			case path.IsAbs(word) && lock:
@@ -68,7 +69,7 @@ func (c *converter) script(at line, name string) *script {
 		c.notes.add(Todo, at, "", "the import reads at most %d scripts, so it has not read this one. Check yourself whether it stops keepalived, runs ipvsadm or moves a VIP", maxScripts)
 	}
 	s.effects = effectsIn(s.text)
-	s.unread = !ok && !systemProgram.MatchString(name)
+	s.unread = !ok && !systemProgram().MatchString(name)
 	c.scripts.known[name] = s
 	return s
 }
@@ -160,9 +161,9 @@ func (c *converter) mention(text string) {
 	}
 }
 
-var programName = regexp.MustCompile(`[a-zA-Z][a-zA-Z0-9-]+`)
+var programName = lazy.MustCompile(`[a-zA-Z][a-zA-Z0-9-]+`)
 
 // wordsOf returns the possible names of programs, such as haproxy in /etc/check_haproxy.sh or haproxy.service.
 func wordsOf(text string) []string {
-	return programName.FindAllString(strings.ReplaceAll(text, ".service", ""), -1)
+	return programName().FindAllString(strings.ReplaceAll(text, ".service", ""), -1)
 }

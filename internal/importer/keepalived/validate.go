@@ -4,11 +4,11 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/ipvs-ha/ipvs-ha/configs"
+	"github.com/ipvs-ha/ipvs-ha/internal/text/lazy"
 	"github.com/ipvs-ha/ipvs-ha/internal/text/source"
 )
 
@@ -25,7 +25,7 @@ func (im *Import) validate() error {
 	return nil
 }
 
-var placeholder = regexp.MustCompile(`ADDRESS-OF-[\w.-]+`)
+var placeholder = lazy.MustCompile(`ADDRESS-OF-[\w.-]+`)
 
 // checkConfig parses a configuration as an agent does, with addresses in place of the placeholders.
 func checkConfig(text string) error {
@@ -35,7 +35,7 @@ func checkConfig(text string) error {
 			next = netip.MustParseAddr("2001:db8::")
 		}
 	}
-	text = placeholder.ReplaceAllStringFunc(text, func(name string) string {
+	text = placeholder().ReplaceAllStringFunc(text, func(name string) string {
 		for known[name] == "" {
 			if next = next.Next(); !strings.Contains(text, next.String()) {
 				known[name] = next.String()

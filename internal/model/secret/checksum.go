@@ -7,6 +7,8 @@ import (
 	"encoding/hex"
 	"regexp"
 	"strings"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/text/lazy"
 )
 
 // A secret from New is checkedPrefix, random characters, checkedMark and the Checksum of all before the mark.
@@ -16,7 +18,7 @@ const (
 	checkedMark   = ".sum"
 )
 
-var checkedEnd = regexp.MustCompile(regexp.QuoteMeta(checkedMark) + `[0-9a-f]{8}$`)
+var checkedEnd = lazy.MustCompile(regexp.QuoteMeta(checkedMark) + `[0-9a-f]{8}$`)
 
 // New returns a random secret, as one word that needs no quotes. Parse refuses it if characters are missing or wrong.
 func New() string {
@@ -34,7 +36,7 @@ func Checksum(text string) string {
 
 // HasChecksum reports whether line begins or ends like a secret from New.
 func HasChecksum(line string) bool {
-	return strings.HasPrefix(line, checkedPrefix) || checkedEnd.MatchString(line)
+	return strings.HasPrefix(line, checkedPrefix) || checkedEnd().MatchString(line)
 }
 
 func damaged(line string) bool {

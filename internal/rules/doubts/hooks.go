@@ -3,27 +3,27 @@ package doubts
 import (
 	"maps"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/ipvs-ha/ipvs-ha/configs"
+	"github.com/ipvs-ha/ipvs-ha/internal/text/lazy"
 	"github.com/ipvs-ha/ipvs-ha/internal/text/withheld"
 )
 
 var (
 	// takesPrograms matches the names of programs whose arguments are often other programs.
-	takesPrograms = regexp.MustCompile(`^((ba|da|a|k|mk|z|c|tc|fi)?sh|(python|perl|ruby|php|lua|tclsh)[\d.]*|node|nodejs|expect|pwsh|busybox|` +
+	takesPrograms = lazy.MustCompile(`^((ba|da|a|k|mk|z|c|tc|fi)?sh|(python|perl|ruby|php|lua|tclsh)[\d.]*|node|nodejs|expect|pwsh|busybox|` +
 		`sudo|doas|su|runuser|pkexec|setpriv|runcon|chroot|nsenter|unshare|env|nice|ionice|chrt|taskset|prlimit|flock|setlock|timeout|time|` +
 		`nohup|setsid|stdbuf|chronic|cronic|daemon|daemonize|run-one|run-parts|systemd-run|systemd-cat|systemd-inhibit|strace|xargs|` +
 		`cp|mv|ln|rm|install|touch|test|cat|echo|logger|rsync|stat|ls|pkill|pgrep|killall|pidof|fuser)$`)
-	programPath = regexp.MustCompile(`^/(.*/)?(s?bin/[^/]+|libexec/.+|init\.d/[^/]+|scripts/[^/.]+|[^/]+\.(sh|bash|py|pl|rb))$`)
+	programPath = lazy.MustCompile(`^/(.*/)?(s?bin/[^/]+|libexec/.+|init\.d/[^/]+|scripts/[^/.]+|[^/]+\.(sh|bash|py|pl|rb))$`)
 	// bareCommand matches a command line with a usual program that lacks its directory.
-	bareCommand = regexp.MustCompile(`^((sudo|systemctl|logger|sh|bash) \S|ip (-|(a|addr|address|route|link|rule) )|(service \S+|docker) (start|stop|restart|reload)\b)`)
+	bareCommand = lazy.MustCompile(`^((sudo|systemctl|logger|sh|bash) \S|ip (-|(a|addr|address|route|link|rule) )|(service \S+|docker) (start|stop|restart|reload)\b)`)
 )
 
 // NamedLikeProgram reports whether an absolute path is probably that of a program. It looks at no file.
-func NamedLikeProgram(path string) bool { return programPath.MatchString(path) }
+func NamedLikeProgram(path string) bool { return programPath().MatchString(path) }
 
 // HookLists returns the hooks that look like a list of commands, because all their arguments are programs or command lines.
 // isProgram judges an absolute path.
@@ -68,13 +68,13 @@ func looksLikeList(command []string, isProgram func(string) bool) bool {
 		return false
 	}
 	isLine := strings.Contains(command[0], " ")
-	if !isLine && takesPrograms.MatchString(path.Base(command[0])) {
+	if !isLine && takesPrograms().MatchString(path.Base(command[0])) {
 		return false
 	}
 	noCommand := func(item string) bool {
 		program, _, _ := strings.Cut(item, " ")
 		withPath := path.IsAbs(item) && (isProgram(item) || isProgram(program))
-		return !withPath && !bareCommand.MatchString(item)
+		return !withPath && !bareCommand().MatchString(item)
 	}
 	return !slices.ContainsFunc(command[1:], noCommand)
 }

@@ -3,18 +3,18 @@ package impact
 import (
 	"cmp"
 	"net/http"
-	"regexp"
 	"strings"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/text/lazy"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
 var (
 	// plainEscape finds escapes that YAML has left alone, because they had no double quotes.
-	plainEscape = regexp.MustCompile(`\\x[[:xdigit:]]{2}|\\[rn]$`)
+	plainEscape = lazy.MustCompile(`\\x[[:xdigit:]]{2}|\\[rn]$`)
 	// widenedByte finds what YAML makes of "\x84", and of "\xff" in binary data: characters of two bytes.
-	widenedByte = regexp.MustCompile(`(?s)[\x80-\x9f]|[\x00-\x08].*[\xa0-\xff]|[\xa0-\xff].*[\x00-\x08]`)
+	widenedByte = lazy.MustCompile(`(?s)[\x80-\x9f]|[\x00-\x08].*[\xa0-\xff]|[\xa0-\xff].*[\x00-\x08]`)
 )
 
 // oddChecks warns of slips in new and changed checks. Validation cannot refuse them: stored tables may have them.
@@ -48,9 +48,9 @@ func oddity(c ipvs.Check) string {
 
 func oddPayload(p ipvs.Payload) string {
 	switch {
-	case widenedByte.MatchString(string(p)):
+	case widenedByte().MatchString(string(p)):
 		return `send is UTF-8 text, in which each of \x80 to \xff becomes two bytes; for binary data, write hex: and the digits`
-	case plainEscape.MatchString(string(p)) && !strings.ContainsAny(string(p), "\r\n"):
+	case plainEscape().MatchString(string(p)) && !strings.ContainsAny(string(p), "\r\n"):
 		return `send has a backslash that is sent as it is; put \r and \n in double quotes, and write bytes as hex: and the digits`
 	}
 	return ""

@@ -8,11 +8,12 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/text/lazy"
 )
 
 // Timeout limits one lookup. It lets the resolver try a second name server after the first has been silent for 5 s.
@@ -22,14 +23,14 @@ const Timeout = 8 * time.Second
 const maxAddresses = 32
 
 var (
-	name = regexp.MustCompile(`^(?:\w(?:[\w-]{0,61}\w)?(?:\.|$))+$`)
+	name = lazy.MustCompile(`^(?:\w(?:[\w-]{0,61}\w)?(?:\.|$))+$`)
 	// No top-level domain is a number, so such a name is a mistyped IP address, or one that only inet_aton(3) reads.
-	number = regexp.MustCompile(`(?i)^\d+\.\d+\.\d+\.[^.]*$|(?:^|\.)(?:\d+|0x[0-9a-f]+)\.?$`)
+	number = lazy.MustCompile(`(?i)^\d+\.\d+\.\d+\.[^.]*$|(?:^|\.)(?:\d+|0x[0-9a-f]+)\.?$`)
 )
 
 // IsName reports whether text has the form of a host name.
 func IsName(text string) bool {
-	return len(text) <= 253 && name.MatchString(text) && !number.MatchString(text)
+	return len(text) <= 253 && name().MatchString(text) && !number().MatchString(text)
 }
 
 // SplitName splits NAME or NAME:PORT. port is the default. ok is false for all other texts, such as IP addresses.

@@ -1,9 +1,9 @@
 package source
 
-import "regexp"
+import "github.com/ipvs-ha/ipvs-ha/internal/text/lazy"
 
 // Ldirectord matches an ldirectord.cf, which no import reads.
-var Ldirectord = regexp.MustCompile(`(?m)^virtual6? *=`)
+var Ldirectord = lazy.MustCompile(`(?m)^virtual6? *=`)
 
 // LdirectordAdvice is what the imports say about such a file.
 const LdirectordAdvice = "it looks like a configuration of ldirectord; use ipvsadm -Sn | ipvs-ha import ipvsadm -, " +

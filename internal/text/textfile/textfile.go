@@ -5,10 +5,11 @@ package textfile
 import (
 	"bytes"
 	"errors"
-	"regexp"
 
 	"golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/transform"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/text/lazy"
 )
 
 // ErrBinary is the error for a file with NUL bytes.
@@ -22,7 +23,7 @@ var (
 const mark = "\ufeff"
 
 // laterMarks matches the byte order marks that cat leaves where it joins files.
-var laterMarks = regexp.MustCompile("(?m)^" + mark + "+")
+var laterMarks = lazy.MustCompile("(?m)^" + mark + "+")
 
 // Decode returns the text of a file, without byte order marks at the start of its lines. A file that begins with the
 // mark of UTF-16 becomes UTF-8. In any other, all bytes stay, also those of a comment in Latin-1.
@@ -49,7 +50,7 @@ func convert(data []byte) ([]byte, error) {
 	}
 
 	if bytes.Contains(text, []byte(mark)) {
-		text = laterMarks.ReplaceAll(text, nil)
+		text = laterMarks().ReplaceAll(text, nil)
 	}
 	return text, nil
 }

@@ -4,16 +4,16 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
-	"regexp"
 	"strings"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/text/lazy"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
 // These find the host in a text that may also have brackets and ports.
 var (
-	withLength = regexp.MustCompile(`^(\[?)([[:xdigit:].:]+/\d+)(\]?(?::[\d,-]+)?)$`)
-	withRange  = regexp.MustCompile(`^\[?([\d.]+|[[:xdigit:]:]+)\]? ?(?:-|–|\.\.) ?\[?((?:[[:xdigit:]]*:){2}[[:xdigit:]:]*|[[:xdigit:].]+)\]?(.*)$`)
+	withLength = lazy.MustCompile(`^(\[?)([[:xdigit:].:]+/\d+)(\]?(?::[\d,-]+)?)$`)
+	withRange  = lazy.MustCompile(`^\[?([\d.]+|[[:xdigit:]:]+)\]? ?(?:-|–|\.\.) ?\[?((?:[[:xdigit:]]*:){2}[[:xdigit:]:]*|[[:xdigit:].]+)\]?(.*)$`)
 )
 
 // Host returns s without the prefix length of its address, as VIPs are written. It refuses a range or a subnet, and leaves any
@@ -22,7 +22,7 @@ func Host(s string) (string, error) {
 	if err := NoRange(s); err != nil || !strings.Contains(s, "/") {
 		return s, err
 	}
-	m := withLength.FindStringSubmatch(s)
+	m := withLength().FindStringSubmatch(s)
 	if m == nil {
 		return s, nil
 	}
@@ -43,7 +43,7 @@ func cutRange(s string) (first, last netip.Addr, rest string, ok bool) {
 	if !strings.ContainsAny(s, "-–") && !strings.Contains(s, "..") { // spares large tables the pattern
 		return first, last, s, false
 	}
-	m := withRange.FindStringSubmatch(s)
+	m := withRange().FindStringSubmatch(s)
 	if m == nil {
 		return first, last, s, false
 	}

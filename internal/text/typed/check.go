@@ -3,9 +3,9 @@ package typed
 import (
 	"fmt"
 	"hash/crc32"
-	"regexp"
 	"strings"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/text/lazy"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -27,14 +27,14 @@ func Check(path string, port uint16) ipvs.Check {
 	return check
 }
 
-var plainPath = regexp.MustCompile(`^(/[a-z0-9._]{1,16}){1,3}$`)
+var plainPath = lazy.MustCompile(`^(/[a-z0-9._]{1,16}){1,3}$`)
 
 // httpCheckName returns the name of the check of a path, so that services with the same path share a definition.
 func httpCheckName(path string) string {
 	switch {
 	case path == "/":
 		return "http"
-	case plainPath.MatchString(path):
+	case plainPath().MatchString(path):
 		return "http" + strings.ReplaceAll(path, "/", "-")
 	}
 	return fmt.Sprintf("http-%08x", crc32.ChecksumIEEE([]byte(path)))

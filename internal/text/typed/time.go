@@ -1,24 +1,25 @@
 package typed
 
 import (
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/text/lazy"
 )
 
 var (
 	// epoch matches @SECONDS, and what date +%s and journalctl -o short-unix print.
-	epoch = regexp.MustCompile(`^(@\d{1,10}|\d{10})(\.\d+)?$`)
+	epoch = lazy.MustCompile(`^(@\d{1,10}|\d{10})(\.\d+)?$`)
 	// calendarDays matches an age such as 7d or 1d12h, whose days keep the time of day when the clocks change.
-	calendarDays = regexp.MustCompile(`^(\d{1,4})d(\d[\d.a-zµμ]*)?$`)
+	calendarDays = lazy.MustCompile(`^(\d{1,4})d(\d[\d.a-zµμ]*)?$`)
 	// statusAge matches what systemctl status prints after a time.
-	statusAge = regexp.MustCompile(`; [\w. ]+ (ago|left) *$`)
+	statusAge = lazy.MustCompile(`; [\w. ]+ (ago|left) *$`)
 	// yearLast matches a day, a time and a year, which date prints in that order.
-	yearLast = regexp.MustCompile(`^(.+)( \d\d?:.+)( \d{4})$`)
+	yearLast = lazy.MustCompile(`^(.+)( \d\d?:.+)( \d{4})$`)
 	// utcOffset matches what browsers print for a zone without an abbreviation.
-	utcOffset = regexp.MustCompile(`(?i)^(?:UTC|GMT)([+-]\d\d?)(?::(\d\d))?$`)
+	utcOffset = lazy.MustCompile(`(?i)^(?:UTC|GMT)([+-]\d\d?)(?::(\d\d))?$`)
 	dayWords  = map[string]int{"yesterday": -1, "today": 0, "tomorrow": 1}
 	// zoneHours has the offsets of common abbreviations. It lacks CST, CDT, IST and PST, which stand for several zones.
 	zoneHours = map[string]int{
@@ -31,12 +32,12 @@ var (
 // age, and a time without a day or a year is the last such time. The result is in the zone that s names, or else in
 // that of now. Time refuses a date whose order is in doubt, and another zone's abbreviation that may stand for several.
 func Time(s string, now time.Time) (at time.Time, ok bool) {
-	s = strings.ReplaceAll(statusAge.ReplaceAllString(s, ""), ", ", " ")
+	s = strings.ReplaceAll(statusAge().ReplaceAllString(s, ""), ", ", " ")
 	s = strings.Join(strings.Fields(s), " ")
 	if at, ok := relative(s, now); ok || s == "" {
 		return at, ok
 	}
-	s = yearLast.ReplaceAllString(s, "$1$3$2")
+	s = yearLast().ReplaceAllString(s, "$1$3$2")
 	if at, ok := absolute(s, now); ok {
 		return at, true
 	}
@@ -78,17 +79,17 @@ func relative(s string, now time.Time) (time.Time, bool) {
 	if strings.EqualFold(s, "now") {
 		return now, true
 	}
-	if epoch.MatchString(s) {
+	if epoch().MatchString(s) {
 		d, err := Duration(strings.TrimPrefix(s, "@") + "s")
 		return time.Unix(0, int64(d)).In(now.Location()), err == nil
 	}
-	if m := calendarDays.FindStringSubmatch(s); m != nil {
+	if m := calendarDays().FindStringSubmatch(s); m != nil {
 		days, _ := strconv.Atoi(m[1])
 		age, err := Duration("0s" + m[2])
 		return now.AddDate(0, 0, -days).Add(-age), err == nil
 	}
 	if MayMeanMonths(s) {
-		s = capitalM.ReplaceAllString(s, "${1}month${2}")
+		s = capitalM().ReplaceAllString(s, "${1}month${2}")
 	}
 	span, sign := s, time.Duration(-1)
 	switch lower := strings.ToLower(s); {
@@ -118,7 +119,7 @@ func zoneNamed(word string, local *time.Location) *time.Location {
 	if hours, ok := zoneHours[word]; ok {
 		return time.FixedZone(word, hours*3600)
 	}
-	if m := utcOffset.FindStringSubmatch(word); m != nil {
+	if m := utcOffset().FindStringSubmatch(word); m != nil {
 		hours, _ := strconv.Atoi(m[1])
 		minutes, _ := strconv.Atoi(m[1][:1] + m[2])
 		return time.FixedZone(strings.ToUpper(word), hours*3600+minutes*60)

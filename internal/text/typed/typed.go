@@ -8,11 +8,11 @@ import (
 	"fmt"
 	"math"
 	"net/netip"
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/text/lazy"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -49,7 +49,7 @@ func WithUnit(s string) string {
 func Seconds(s string) (ipvs.Seconds, error) { return ipvs.ParseSeconds(duration(s)) }
 
 var (
-	quantity = regexp.MustCompile(`([0-9.]+) *([a-zµμ]+) *`)
+	quantity = lazy.MustCompile(`([0-9.]+) *([a-zµμ]+) *`)
 	units    = map[string]string{
 		"nsec": "ns", "usec": "us", "msec": "ms", "sec": "s", "secs": "s", "second": "s", "seconds": "s",
 		"min": "m", "mins": "m", "minute": "m", "minutes": "m", "hr": "h", "hrs": "h", "hour": "h", "hours": "h",
@@ -59,7 +59,7 @@ var (
 		"d": day, "day": day, "days": day, "w": 7 * day, "week": 7 * day, "weeks": 7 * day,
 		"month": year / 12, "months": year / 12, "y": year, "year": year, "years": year,
 	}
-	capitalM = regexp.MustCompile(`(\d *)M([^a-zA-Z]|$)`)
+	capitalM = lazy.MustCompile(`(\d *)M([^a-zA-Z]|$)`)
 )
 
 const (
@@ -69,7 +69,7 @@ const (
 
 // MayMeanMonths reports whether a duration has the unit M and no other capital, so that systemd would read months.
 func MayMeanMonths(s string) bool {
-	rest := capitalM.ReplaceAllString(s, "$2")
+	rest := capitalM().ReplaceAllString(s, "$2")
 	return rest != s && rest == strings.ToLower(rest)
 }
 
@@ -78,8 +78,8 @@ func duration(s string) string {
 	if len(s) > 64 {
 		return s
 	}
-	text := quantity.ReplaceAllStringFunc(strings.ToLower(s), func(part string) string {
-		match := quantity.FindStringSubmatch(part)
+	text := quantity().ReplaceAllStringFunc(strings.ToLower(s), func(part string) string {
+		match := quantity().FindStringSubmatch(part)
 		number, unit := match[1], cmp.Or(units[match[2]], match[2])
 		// A count of seconds keeps the fraction exact.
 		count, err := time.ParseDuration(number + "s")

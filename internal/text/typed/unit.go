@@ -3,10 +3,10 @@ package typed
 import (
 	"fmt"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/text/lazy"
 	"github.com/ipvs-ha/ipvs-ha/internal/text/limits"
 )
 
@@ -15,7 +15,7 @@ const unitRemedy = "name a systemd unit, such as haproxy or haproxy.service"
 var (
 	unitTypes = []string{".service", ".socket", ".target", ".mount", ".timer", ".path", ".scope", ".slice", ".swap", ".automount", ".device"}
 	// shortUnit matches what systemd accepts, except a first character that suggests a flag or a forgotten name.
-	shortUnit = regexp.MustCompile(`^[\w\\][\w:.@\\-]*$`)
+	shortUnit = lazy.MustCompile(`^[\w\\][\w:.@\\-]*$`)
 )
 
 // HasUnitType reports whether name ends like the full name of a systemd unit.
@@ -49,7 +49,7 @@ func CheckUnit(name string) error {
 		template = strings.TrimSuffix(name, path.Ext(name))
 	}
 	switch {
-	case !shortUnit.MatchString(name):
+	case !shortUnit().MatchString(name):
 		return fmt.Errorf("%q is not the name of a program; %s", name, unitRemedy)
 	case strings.HasSuffix(template, "@"):
 		return fmt.Errorf("%q is a template, which cannot run; name its instance, as in %sNAME", name, template)

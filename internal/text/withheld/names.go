@@ -2,18 +2,18 @@ package withheld
 
 import (
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/text/lazy"
 	"github.com/ipvs-ha/ipvs-ha/internal/text/typed"
 )
 
 var (
 	// These programs have no option that takes a password.
 	takeNoPassword = []string{"systemctl", "service", "killall", "pgrep", "pidof", "pkill"}
-	precedesValue  = regexp.MustCompile(`(?i)^-|pass|auth|secret|token|key`)
-	unitName       = regexp.MustCompile(`^\w[\w.-]*$`)
+	precedesValue  = lazy.MustCompile(`(?i)^-|pass|auth|secret|token|key`)
+	unitName       = lazy.MustCompile(`^\w[\w.-]*$`)
 )
 
 // WithoutNames returns command without the arguments that are no secret: verbs such as start, the units after a verb of
@@ -25,17 +25,17 @@ func WithoutNames(command, names []string) []string {
 	unitsFollow := false
 	for i := start + 1; i < len(command); i++ {
 		argument := command[i]
-		if !unitName.MatchString(argument) && !strings.HasPrefix(argument, "-") {
+		if !unitName().MatchString(argument) && !strings.HasPrefix(argument, "-") {
 			// Another command may follow by mistake, as after &&.
 			program, unitsFollow = "", false
 		}
-		mayBeValue := i > start+1 && precedesValue.MatchString(command[i-1]) && !slices.Contains(takeNoPassword, program)
+		mayBeValue := i > start+1 && precedesValue().MatchString(command[i-1]) && !slices.Contains(takeNoPassword, program)
 		switch {
 		case mayBeValue:
 			rest = append(rest, argument)
 		case typed.IsVerb(argument):
 			unitsFollow = program == "systemctl"
-		case unitsFollow && unitName.MatchString(argument):
+		case unitsFollow && unitName().MatchString(argument):
 		case !slices.Contains(names, argument) && !slices.Contains(names, argument+".service"):
 			rest = append(rest, argument)
 		}

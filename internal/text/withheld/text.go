@@ -11,12 +11,12 @@ import (
 	"encoding/json"
 	"errors"
 	"net/url"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"unicode"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/text/lazy"
 	"github.com/ipvs-ha/ipvs-ha/internal/text/source"
 )
 
@@ -28,10 +28,10 @@ const (
 )
 
 var (
-	word   = regexp.MustCompile(`[[:alnum:]]+(?:\.[[:alnum:]]+)*`) // also an address or a version
-	option = regexp.MustCompile(`^--[a-z][a-z-]*(?:=|$)`)
-	common = regexp.MustCompile(`^(?:\d\d?|[a-z][a-z]?)$`)
-	quoted = regexp.MustCompile(quote)
+	word   = lazy.MustCompile(`[[:alnum:]]+(?:\.[[:alnum:]]+)*`) // also an address or a version
+	option = lazy.MustCompile(`^--[a-z][a-z-]*(?:=|$)`)
+	common = lazy.MustCompile(`^(?:\d\d?|[a-z][a-z]?)$`)
+	quoted = lazy.MustCompile(quote)
 )
 
 // Mask returns text without what it has in common with the secrets. It compares short runs of bytes, so it also finds a
@@ -43,12 +43,12 @@ func Mask(text string, secrets []string) string {
 	}
 	var forms, short, whole []string
 	for _, s := range secrets {
-		name := option.FindString(s)
+		name := option().FindString(s)
 		if s = lower(s); name != "" {
 			whole = append(whole, s)
 		}
-		if words := word.FindAllString(s, -1); len(words) > 0 && s != name { // as in --pin=42
-			if last := words[len(words)-1]; !common.MatchString(last) || strings.HasSuffix(s, "="+last) {
+		if words := word().FindAllString(s, -1); len(words) > 0 && s != name { // as in --pin=42
+			if last := words[len(words)-1]; !common().MatchString(last) || strings.HasSuffix(s, "="+last) {
 				short = append(short, last)
 			}
 		}
@@ -72,7 +72,7 @@ func Mask(text string, secrets []string) string {
 			}
 		}
 	}
-	for _, at := range word.FindAllStringIndex(plain, -1) {
+	for _, at := range word().FindAllStringIndex(plain, -1) {
 		if slices.Contains(short, plain[at[0]:at[1]]) {
 			hide(at[0], at[1])
 		}
@@ -104,7 +104,7 @@ func Quotes(message string, secrets []string) string {
 	if len(secrets) == 0 {
 		return message
 	}
-	return quoted.ReplaceAllStringFunc(message, func(q string) string {
+	return quoted().ReplaceAllStringFunc(message, func(q string) string {
 		inner, closed := strings.CutSuffix(q[1:], `"`)
 		if inner = `"` + Mask(inner, secrets); closed {
 			inner += `"`
@@ -152,15 +152,15 @@ func Arguments(command []string) []string {
 // and the paths of files.
 func Parameters(command []string) []string {
 	arguments := slices.Clone(Arguments(command))
-	if len(command) > 2 && shell.MatchString(command[0]) && command[1] == "-c" {
+	if len(command) > 2 && shell().MatchString(command[0]) && command[1] == "-c" {
 		arguments = arguments[2:]
 	}
-	return slices.DeleteFunc(arguments, filePath.MatchString)
+	return slices.DeleteFunc(arguments, filePath().MatchString)
 }
 
 var (
-	shell    = regexp.MustCompile(`(^|/)(a|ba|da|k|z)?sh$`)
-	filePath = regexp.MustCompile(`^(/[\w.-]+){2,}$`)
+	shell    = lazy.MustCompile(`(^|/)(a|ba|da|k|z)?sh$`)
+	filePath = lazy.MustCompile(`^(/[\w.-]+){2,}$`)
 )
 
 // OfURL returns the parts of a webhook's URL that may be secret.
@@ -179,8 +179,8 @@ func OfURL(u *url.URL) []string {
 }
 
 var (
-	values = regexp.MustCompile(quote + "|`[^`]*`?|\\B'[^']*'|\\B!\\S+") // also a YAML anchor or tag
-	key    = regexp.MustCompile(`^[a-z][a-z0-9_-]*(\[\d+\])*$`)
+	values = lazy.MustCompile(quote + "|`[^`]*`?|\\B'[^']*'|\\B!\\S+") // also a YAML anchor or tag
+	key    = lazy.MustCompile(`^[a-z][a-z0-9_-]*(\[\d+\])*$`)
 )
 
 // Mistake returns the first line of err. Of a mistake in the configuration it has the place and the rule, but no value.
@@ -188,12 +188,12 @@ func Mistake(err error) string {
 	if found, ok := errors.AsType[*source.Error](err); ok {
 		e := *found
 		path := strings.Split(e.Path, ".")
-		if i := slices.IndexFunc(path, func(s string) bool { return !key.MatchString(s) }); i >= 0 {
+		if i := slices.IndexFunc(path, func(s string) bool { return !key().MatchString(s) }); i >= 0 {
 			path = path[:i]
 		} else if last := len(path) - 1; strings.HasPrefix(e.Reason, "unknown key") && !strings.Contains(e.Text, path[last]+":") {
 			path = path[:last] // a comma has split a value
 		}
-		e.Path, e.Reason = strings.Join(path, "."), values.ReplaceAllString(e.Reason, `"..."`)
+		e.Path, e.Reason = strings.Join(path, "."), values().ReplaceAllString(e.Reason, `"..."`)
 		err = &e
 	}
 	line, _, _ := strings.Cut(err.Error(), "\n")

@@ -3,12 +3,12 @@ package reload
 import (
 	"fmt"
 	"reflect"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/internal/health/track"
+	"github.com/ipvs-ha/ipvs-ha/internal/text/lazy"
 )
 
 // merge returns running with all settings of file that need no restart.
@@ -53,13 +53,13 @@ var renamed = map[string]string{
 	"cluster.no_stretch": "cluster.timing.stretch", "cluster.open": "cluster.secret_file", "hooks.no_wait": "hooks.wait_for_standby",
 }
 
-var wordStart = regexp.MustCompile(`([a-z])([A-Z])`)
+var wordStart = lazy.MustCompile(`([a-z])([A-Z])`)
 
 // walk calls visit for each setting in the structs a and b.
 func walk(prefix string, a, b reflect.Value, visit func(key string, a, b reflect.Value)) {
 	for i := range a.NumField() {
 		field := a.Type().Field(i)
-		key := prefix + strings.ToLower(wordStart.ReplaceAllString(field.Name, "${1}_${2}"))
+		key := prefix + strings.ToLower(wordStart().ReplaceAllString(field.Name, "${1}_${2}"))
 		if other, found := renamed[key]; found {
 			key = other
 		}

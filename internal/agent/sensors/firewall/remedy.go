@@ -4,11 +4,11 @@ import (
 	"fmt"
 	"net/netip"
 	"os/exec"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/sensors/firewall/ruleset"
+	"github.com/ipvs-ha/ipvs-ha/internal/text/lazy"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -171,9 +171,9 @@ func admit(holes []hole) string {
 	return strings.Join(steps, "; ")
 }
 
-var plain = regexp.MustCompile(`^[\w./-]+$`)
+var plain = lazy.MustCompile(`^[\w./-]+$`)
 
 // word quotes a name for the shell.
 func word(name string) string {
-	return either(plain.MatchString(name), name, "'"+strings.ReplaceAll(name, "'", `'\''`)+"'")
+	return either(plain().MatchString(name), name, "'"+strings.ReplaceAll(name, "'", `'\''`)+"'")
 }

@@ -3,13 +3,14 @@ package script
 import (
 	"bytes"
 	"path"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"mvdan.cc/sh/v3/expand"
 	"mvdan.cc/sh/v3/syntax"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/text/lazy"
 )
 
 // builtin evaluates the commands that steer the shell or produce text. It returns false for all others.
@@ -183,7 +184,7 @@ func echo(s *shell, args words) {
 }
 
 // wide matches a format that can produce much text from little.
-var wide = regexp.MustCompile(`%[-+ #.0-9]*([0-9]{3}|\*)`)
+var wide = lazy.MustCompile(`%[-+ #.0-9]*([0-9]{3}|\*)`)
 
 func printf(s *shell, args words) {
 	target := ""
@@ -199,7 +200,7 @@ func printf(s *shell, args words) {
 		format := args.list[0]
 		s.spend(2 + len(format)/4)
 		text, used, err := "", 0, error(nil)
-		if !wide.MatchString(format) {
+		if !wide().MatchString(format) {
 			text, used, err = expand.Format(nil, format, rest)
 		}
 		if err != nil || text == "" && used == 0 && format != "" {

@@ -2,12 +2,12 @@ package script
 
 import (
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 
 	"mvdan.cc/sh/v3/syntax"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/text/lazy"
 	"github.com/ipvs-ha/ipvs-ha/internal/text/source"
 )
 
@@ -109,15 +109,15 @@ func program(s *shell, all words) status {
 
 var (
 	// query matches the first argument of an ipvsadm command that changes nothing.
-	query = regexp.MustCompile(`^(-n?[LlSZhv]|--(list|save|zero|help|version)$)`)
+	query = lazy.MustCompile(`^(-n?[LlSZhv]|--(list|save|zero|help|version)$)`)
 	// removal matches the first argument of an ipvsadm command that does nothing to an empty table.
-	removal = regexp.MustCompile(`^(-[CDd]|--(clear|delete-|stop-daemon))`)
+	removal = lazy.MustCompile(`^(-[CDd]|--(clear|delete-|stop-daemon))`)
 	// startAsValue matches an argument that was made from the assumed argument of the script.
-	startAsValue = regexp.MustCompile(`(^|[:.=\[])start($|[:\]])`)
+	startAsValue = lazy.MustCompile(`(^|[:.=\[])start($|[:\]])`)
 	// cleanUp matches a command that removes what a script has set up.
-	cleanUp = regexp.MustCompile(`ipvsadm +(-[CDd]|--clear|--delete-)`)
+	cleanUp = lazy.MustCompile(`ipvsadm +(-[CDd]|--clear|--delete-)`)
 	// hidden matches a command that seems to run ipvsadm in a way that is not evaluated.
-	hidden = regexp.MustCompile(`ipvsadm-restore|ipvsadm["']? +-(-?[ACDERade]|-(clear|restore|set|start))|(^| )-[Aa] -[tu] [0-9\[]|^(xargs|parallel|alias) .*ipvsadm`)
+	hidden = lazy.MustCompile(`ipvsadm-restore|ipvsadm["']? +-(-?[ACDERade]|-(clear|restore|set|start))|(^| )-[Aa] -[tu] [0-9\[]|^(xargs|parallel|alias) .*ipvsadm`)
 )
 
 func ipvsadm(s *shell, args words) status {
@@ -131,12 +131,12 @@ func ipvsadm(s *shell, args words) status {
 	switch {
 	case verb == "-R" || verb == "--restore":
 		return restore(s)
-	case query.MatchString(verb):
+	case query().MatchString(verb):
 		st := skip(s, "ipvsadm "+verb)
 		if args.unknown != nil || !slices.ContainsFunc(args.list, func(a string) bool { return a == "-t" || a == "-u" || a == "-f" }) || strings.Contains(verb, "Z") {
 			return st
 		}
-	case !s.changed && removal.MatchString(verb) && (s.doubt() != nil || args.unknown != nil):
+	case !s.changed && removal().MatchString(verb) && (s.doubt() != nil || args.unknown != nil):
 		return skip(s, "ipvsadm "+verb)
 	case s.doubt() != nil:
 		s.failUnknown("whether this ipvsadm command runs", s.doubt().cause)
@@ -144,9 +144,9 @@ func ipvsadm(s *shell, args words) status {
 		s.failUnknown("what this ipvsadm command does", args.unknown)
 	default:
 		s.changes++
-		s.changed = s.changed || !removal.MatchString(verb)
+		s.changed = s.changed || !removal().MatchString(verb)
 	}
-	if s.started && slices.ContainsFunc(args.list, func(a string) bool { return strings.Contains(a, "start") && startAsValue.MatchString(a) }) {
+	if s.started && slices.ContainsFunc(args.list, func(a string) bool { return strings.Contains(a, "start") && startAsValue().MatchString(a) }) {
 		s.failUnknown("what this ipvsadm command does", &cause{what: "the argument of the script"})
 	}
 	return result(s.table.Command(s.line(s.at), args.list))
@@ -203,9 +203,9 @@ func other(s *shell, name string, args words) status {
 	case "kill", "pkill", "killall": // wait may now return
 		s.hungJobs = 0
 	case "trap": // the table is that of the running script
-		line = cleanUp.ReplaceAllString(line, "")
+		line = cleanUp().ReplaceAllString(line, "")
 	}
-	if name == "eval" || name != "logger" && !strings.HasPrefix(name, "log_") && hidden.MatchString(line) {
+	if name == "eval" || name != "logger" && !strings.HasPrefix(name, "log_") && hidden().MatchString(line) {
 		s.fail("%+q may change the table, but the import does not evaluate it; call ipvsadm directly, or %s", short(name), importSaved)
 	}
 	if !setsUp(name, args.list) {

@@ -2,9 +2,10 @@ package script
 
 import (
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/text/lazy"
 )
 
 // options are those of set and shopt that the script has changed, by their long names. A change copies the map.
@@ -105,11 +106,11 @@ func shopt(s *shell, args words) status {
 	return status{}
 }
 
-var interpreter = regexp.MustCompile(`^#!.*?([a-z]*sh)\b(.*)`)
+var interpreter = lazy.MustCompile(`^#!.*?([a-z]*sh)\b(.*)`)
 
 // readInterpreter applies the first line of the script.
 func (s *shell) readInterpreter() {
-	if m := interpreter.FindStringSubmatch(s.text); m != nil {
+	if m := interpreter().FindStringSubmatch(s.text); m != nil {
 		s.setOption("expand_aliases", m[1] != "bash")
 		list := slices.DeleteFunc(strings.Fields(m[2]), func(word string) bool { return strings.HasPrefix(word, "--") })
 		setOptions(s, words{list: list, known: len(list)})
@@ -126,7 +127,7 @@ func alias(s *shell, args words) {
 }
 
 // variableCommand matches a command whose name comes from an expansion.
-var variableCommand = regexp.MustCompile("(^|[;&|({]|sudo )\\s*\"?[$`]")
+var variableCommand = lazy.MustCompile("(^|[;&|({]|sudo )\\s*\"?[$`]")
 
 // hidesCommand reports whether name is an alias that may run ipvsadm without naming it.
 func (s *shell) hidesCommand(name string) bool {
@@ -135,7 +136,7 @@ func (s *shell) hidesCommand(name string) bool {
 		return false
 	}
 	s.spend(4 + len(value)/8)
-	return variableCommand.MatchString(value) || slices.ContainsFunc(strings.Fields(value), func(word string) bool {
+	return variableCommand().MatchString(value) || slices.ContainsFunc(strings.Fields(value), func(word string) bool {
 		_, nested := s.aliases[word]
 		return nested || s.functions[word] != nil
 	})

@@ -8,13 +8,13 @@ package script
 import (
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"unicode/utf8"
 
 	"mvdan.cc/sh/v3/syntax"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/text/lazy"
 	"github.com/ipvs-ha/ipvs-ha/internal/text/shorten"
 	"github.com/ipvs-ha/ipvs-ha/internal/text/source"
 )
@@ -91,8 +91,8 @@ type shell struct {
 const keyPart = `(?:[\w$.:/-]|\$\{\w+\}|\[[\w:.]+\])*`
 
 var (
-	hasKeys = regexp.MustCompile(`(declare|typeset|local|readonly)( +-\w+)* +-\w*A`)
-	bareKey = regexp.MustCompile(`(\$\{[#!]?\w+)\[(` + keyPart + `[.:-]` + keyPart + `)\]|\[(` + keyPart + `[.:-]` + keyPart + `)\](\+?=)`)
+	hasKeys = lazy.MustCompile(`(declare|typeset|local|readonly)( +-\w+)* +-\w*A`)
+	bareKey = lazy.MustCompile(`(\$\{[#!]?\w+)\[(` + keyPart + `[.:-]` + keyPart + `)\]|\[(` + keyPart + `[.:-]` + keyPart + `)\](\+?=)`)
 )
 
 // Evaluate gives the ipvsadm commands of a script to table. It returns notes on what it assumed and on
@@ -103,8 +103,8 @@ func Evaluate(text, name string, table Table) (notes []*source.Error, err error)
 	}
 	// Comments are often in another encoding, which the parser refuses.
 	text = strings.ToValidUTF8(strings.ReplaceAll(text, "\r\n", "\n"), "\ufffd")
-	if hasKeys.MatchString(text) {
-		text = bareKey.ReplaceAllString(text, `$1["$2$3"]$4`)
+	if hasKeys().MatchString(text) {
+		text = bareKey().ReplaceAllString(text, `$1["$2$3"]$4`)
 	}
 	s := &shell{report: newReport(name, text), table: table, aliases: map[string]string{}, functions: map[string][]function{}, shapes: map[syntax.Node]*shape{}}
 	s.vars = newVariables(&s.report)
@@ -181,11 +181,11 @@ func (r *report) fail(format string, args ...any) {
 }
 
 // prose matches the parts of a line in which any character is harmless.
-var prose = regexp.MustCompile(`(^|\s)#.*|\b(echo|printf|logger) +("[^"]*"|'[^']*')`)
+var prose = lazy.MustCompile(`(^|\s)#.*|\b(echo|printf|logger) +("[^"]*"|'[^']*')`)
 
 // hiddenIn names a character of the line that a shell does not read as it looks, or returns "".
 func hiddenIn(line string) string {
-	return source.Hidden(prose.ReplaceAllStringFunc(line, func(text string) string { return strings.Repeat(" ", utf8.RuneCountInString(text)) }))
+	return source.Hidden(prose().ReplaceAllStringFunc(line, func(text string) string { return strings.Repeat(" ", utf8.RuneCountInString(text)) }))
 }
 
 // firstHidden returns a hint at the first such character in the script, or "". The mistake often shows in a later line.

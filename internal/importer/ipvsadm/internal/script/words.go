@@ -12,6 +12,8 @@ import (
 	"mvdan.cc/sh/v3/expand"
 	"mvdan.cc/sh/v3/pattern"
 	"mvdan.cc/sh/v3/syntax"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/text/lazy"
 )
 
 // words are expanded words. Even the number of those from index known on is unknown.
@@ -291,7 +293,7 @@ func (s *shell) fields(list ...*syntax.Word) (w words) {
 	return w
 }
 
-var filePattern = regexp.MustCompile(`[*?]|\[.+\]`)
+var filePattern = lazy.MustCompile(`[*?]|\[.+\]`)
 
 // dropsPattern returns a cause if the shell removes or refuses a field of word unless files match it. An IPv6 address in
 // brackets is such a pattern.
@@ -308,7 +310,7 @@ func (s *shell) dropsPattern(word *syntax.Word, fields []string) *cause {
 		}
 		return true
 	})
-	if i := slices.IndexFunc(fields, filePattern.MatchString); bare && i >= 0 {
+	if i := slices.IndexFunc(fields, filePattern().MatchString); bare && i >= 0 {
 		return &cause{s.at, "the files that match " + short(fields[i]) + ", with nullglob or failglob"}
 	}
 	return nil
@@ -379,7 +381,7 @@ func (s *shell) match(value string, word *syntax.Word) status {
 }
 
 // caseClass matches the classes that bash, unlike package pattern, does not fold.
-var caseClass = regexp.MustCompile(`\[:(upper|lower):\]`)
+var caseClass = lazy.MustCompile(`\[:(upper|lower):\]`)
 
 func (s *shell) matchPattern(value, glob string, folds bool) status {
 	if !strings.ContainsAny(glob, `*?[\(`) {
@@ -390,7 +392,7 @@ func (s *shell) matchPattern(value, glob string, folds bool) status {
 		mode |= pattern.NoGlobCase
 	}
 	s.spend(patternSteps + product(len(glob), len(value)+64, 16))
-	if expr, err := pattern.Regexp(glob, mode); err == nil && !(folds && caseClass.MatchString(glob)) {
+	if expr, err := pattern.Regexp(glob, mode); err == nil && !(folds && caseClass().MatchString(glob)) {
 		if re, err := regexp.Compile(expr); err == nil {
 			return statusOf(re.MatchString(value))
 		}

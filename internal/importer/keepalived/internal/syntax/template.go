@@ -2,14 +2,15 @@ package syntax
 
 import (
 	"fmt"
-	"regexp"
 	"strings"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/text/lazy"
 )
 
 var (
-	quotedText     = regexp.MustCompile(`"[^"]*"`)
-	templateTag    = regexp.MustCompile(`\{\{.*?\}\}|\{%.*?%\}|<%.*?%>`)
-	undefinedParam = regexp.MustCompile(`\$\{[A-Za-z_]\w*\}|(?:^|\s)\$[A-Za-z_]\w*`)
+	quotedText     = lazy.MustCompile(`"[^"]*"`)
+	templateTag    = lazy.MustCompile(`\{\{.*?\}\}|\{%.*?%\}|<%.*?%>`)
+	undefinedParam = lazy.MustCompile(`\$\{[A-Za-z_]\w*\}|(?:^|\s)\$[A-Za-z_]\w*`)
 )
 
 // noteTemplate looks for what another program was meant to replace. Text in double quotes may be a
@@ -18,10 +19,10 @@ func (r *reader) noteTemplate(l input) {
 	if !strings.Contains(l.text, "{{") && !strings.ContainsAny(l.text, "%$") || strings.HasPrefix(l.text, "auth_pass") {
 		return
 	}
-	text := quotedText.ReplaceAllString(l.text, "")
-	if tag := templateTag.FindString(text); tag != "" {
+	text := quotedText().ReplaceAllString(l.text, "")
+	if tag := templateTag().FindString(text); tag != "" {
 		r.err = fmt.Errorf("%s has %.40s, so this is a template; import the file that is made from it, as it is on a keepalived host", r.placeOf(l.Line), tag)
-	} else if name := strings.TrimSpace(undefinedParam.FindString(text)); name != "" && !strings.ContainsAny(text, `'~`) {
+	} else if name := strings.TrimSpace(undefinedParam().FindString(text)); name != "" && !strings.ContainsAny(text, `'~`) {
 		r.notes.Omit(l.Line, name, "no line defines this parameter. If the file is a template, import the file that is made from it")
 	}
 }
