@@ -89,25 +89,36 @@ func backupLine(packed []byte) []byte {
 // IsBackup reports whether file begins like a backup of any version.
 func IsBackup(file []byte) bool { return bytes.HasPrefix(file, []byte(backupMagic)) }
 
-// ReadBackup checks and decodes a backup file, which must not be modified afterwards. The error matches
-// errors.ErrUnsupported if the file needs a later release.
-func ReadBackup(file []byte) (*Backup, error) {
+// CheckBackup checks a backup file's size, version and checksum, which is far cheaper than decoding it. The error
+// matches errors.ErrUnsupported if the file needs a later release.
+func CheckBackup(file []byte) error {
 	switch {
 	case len(file) == 0:
-		return nil, errors.New("the file is empty")
+		return errors.New("the file is empty")
 	case !IsBackup(file):
-		return nil, errors.New("not a file that ipvs-ha backup has written")
+		return errors.New("not a file that ipvs-ha backup has written")
 	case len(file) > MaxBackup:
-		return nil, fmt.Errorf("the backup is larger than the limit of %d MiB", MaxBackup>>20)
+		return fmt.Errorf("the backup is larger than the limit of %d MiB", MaxBackup>>20)
 	}
 	line, packed, _ := bytes.Cut(file[len(backupMagic):], []byte("\n"))
 	word, _, _ := bytes.Cut(line, []byte(" "))
 	if v, err := strconv.Atoi(string(word)); err == nil && v > backupVersion {
-		return nil, fmt.Errorf("the backup has format version %d, this release supports version %d: upgrade ipvs-ha: %w", v, backupVersion, errors.ErrUnsupported)
+		return fmt.Errorf("the backup has format version %d, this release supports version %d: upgrade ipvs-ha: %w", v, backupVersion, errors.ErrUnsupported)
 	}
 	if !bytes.HasPrefix(file, backupLine(packed)) {
-		return nil, errors.New("the checksum does not match: the backup is damaged, truncated or was copied as text")
+		return errors.New("the checksum does not match: the backup is damaged, truncated or was copied as text")
 	}
+	return nil
+}
+
+// ReadBackup checks and decodes a backup file, which must not be modified afterwards. The error matches
+// errors.ErrUnsupported if the file needs a later release.
+func ReadBackup(file []byte) (*Backup, error) {
+	if err := CheckBackup(file); err != nil {
+		return nil, err
+	}
+
+	_, packed, _ := bytes.Cut(file, []byte("\n"))
 	b := &Backup{file: file}
 	if err := b.unpack(packed); errors.Is(err, errors.ErrUnsupported) {
 		return nil, fmt.Errorf("the backup is from a later release: %w", err)

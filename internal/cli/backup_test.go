@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"crypto/sha256"
 	"encoding/json"
 	"fmt"
 	"os"
@@ -33,7 +34,7 @@ func (a *archiving) PlanRestore(context.Context, api.Restore) (api.RestorePlan, 
 func (a *archiving) Restore(ctx context.Context, w api.Write, r api.Restore) (api.WriteResult, error) {
 	b, err := fsm.ReadBackup(r.File)
 	if err != nil {
-		return api.WriteResult{}, err
+		return api.WriteResult{}, api.NewProblem(api.Invalid, "the agent cannot read it")
 	}
 	w.Replace = new(b.State.Table().Document())
 	return a.Write(ctx, w)
@@ -183,6 +184,20 @@ func TestWrongFileForBackups(t *testing.T) {
 	} {
 		if _, errOut, code := c.run("", append(strings.Fields(tt.command), c.file(tt.file))...); code != exitFailed || !strings.Contains(errOut, tt.want) || len(c.agent.writes) > 0 {
 			t.Errorf("%s: exit %d, %s; want %q", tt.command, code, errOut, tt.want)
+		}
+	}
+}
+
+// A file with the right checksum and no valid content is named, whether the command or the agent decodes it first.
+func TestRestoreNamesAnInvalidFile(t *testing.T) {
+	c, a := newArchivingCLI(t)
+	const content = "no gzip stream"
+	path := c.file(fmt.Sprintf("ipvs-ha backup 1 %x\n%s", sha256.Sum256([]byte(content)), content))
+
+	for _, flag := range []string{"--yes", "--dry-run"} {
+		_, errOut, code := c.run("", "restore", path, flag)
+		if code != exitFailed || !strings.Contains(errOut, path+": the backup is not valid") || len(a.writes) > 0 {
+			t.Errorf("%s: exit %d, %d writes: %s", flag, code, len(a.writes), errOut)
 		}
 	}
 }

@@ -55,11 +55,14 @@ ipvs-ha rollback brings back the former table, but not the rest.`,
 			}
 
 			o.ShowProgress(cmd, o.Output)
-			var b *fsm.Backup
 			var err error
-			if restore.File, b, err = openBackup(o, cmd, args[0]); err != nil {
+			if restore.File, err = session.ReadInput(cmd, args[0], fsm.MaxBackup+1); err != nil {
 				return err
 			}
+			if err := fsm.CheckBackup(restore.File); err != nil {
+				return unusableBackup(cmd, args[0], restore.File, err)
+			}
+
 			if !cmd.Flags().Changed("timeout") {
 				o.Timeout += time.Duration(packing*len(restore.File)>>20) * session.TimeoutPerMiB
 			}
@@ -70,13 +73,25 @@ ipvs-ha rollback brings back the former table, but not the rest.`,
 			if cmd.Flags().Changed("allow-deletes") {
 				w.AllowDeletes = &deletes
 			}
-			switch {
-			case dryRun:
-				return showRestore(o, cmd, restore, b.State.Table())
-			case !yes && args[0] != "-" && session.CanAsk(cmd):
-				return restoreAsking(o, cmd, w, restore, b.State.Table())
+
+			// The agent decodes the backup before it changes anything. So the command does that only for a plan, or to
+			// find out whether a refusal is the file's fault.
+			var refusal error
+			if asks := !yes && args[0] != "-" && session.CanAsk(cmd); !dryRun && !asks {
+				refusal = restoreBackup(o, cmd, w, restore, false)
+				if kind := api.KindOf(refusal); kind != api.Invalid && kind != api.Refused {
+					return refusal
+				}
 			}
-			return restoreBackup(o, cmd, w, restore, false)
+
+			want, err := tableOfBackup(o, cmd, args[0], restore.File)
+			switch {
+			case err != nil || refusal != nil:
+				return cmp.Or(err, refusal)
+			case dryRun:
+				return showRestore(o, cmd, restore, want)
+			}
+			return restoreAsking(o, cmd, w, restore, want)
 		},
 	}
 	flags := cmd.Flags()
@@ -92,18 +107,23 @@ ipvs-ha rollback brings back the former table, but not the rest.`,
 	return cmd
 }
 
-// openBackup reads and checks a backup file.
-func openBackup(o *session.Options, cmd *cobra.Command, path string) ([]byte, *fsm.Backup, error) {
-	file, err := session.ReadInput(cmd, path, fsm.MaxBackup+1)
-	if err != nil {
-		return nil, nil, err
-	}
+// tableOfBackup decodes the backup file from path.
+func tableOfBackup(o *session.Options, cmd *cobra.Command, path string, file []byte) (ipvs.Table, error) {
 	o.Progress.Show("reading the backup")
 	defer o.Progress.Erase()
+
 	b, err := session.UnlessInterrupted(cmd.Context(), func() (*fsm.Backup, error) { return fsm.ReadBackup(file) })
-	if err == nil || errors.Is(err, session.ErrInterrupted) {
-		return file, b, err
+	switch {
+	case errors.Is(err, session.ErrInterrupted):
+		return ipvs.Table{}, err
+	case err != nil:
+		return ipvs.Table{}, unusableBackup(cmd, path, file, err)
 	}
+	return b.State.Table(), nil
+}
+
+// unusableBackup adds the file's name and a remedy to an error of package fsm.
+func unusableBackup(cmd *cobra.Command, path string, file []byte, err error) error {
 	name, remedy := path, "; use another copy, or an earlier backup"
 	if path == "-" {
 		name = "standard input"
@@ -112,11 +132,11 @@ func openBackup(o *session.Options, cmd *cobra.Command, path string) ([]byte, *f
 		remedy = ""
 	} else if !fsm.IsBackup(file) && len(file) > 0 {
 		if _, invalid := configs.ParseTable(file, name); invalid == nil {
-			return nil, nil, fmt.Errorf("%s is a table, not a backup; to apply it, run: ipvs-ha apply -f %s%s", name, nodefiles.Quote(path), session.ClusterFlags(cmd))
+			return fmt.Errorf("%s is a table, not a backup; to apply it, run: ipvs-ha apply -f %s%s", name, nodefiles.Quote(path), session.ClusterFlags(cmd))
 		}
 		remedy = "; restore needs that file unchanged, and a table is for ipvs-ha apply -f"
 	}
-	return nil, nil, fmt.Errorf("nothing was changed: %s: %w%s", name, err, remedy)
+	return fmt.Errorf("nothing was changed: %s: %w%s", name, err, remedy)
 }
 
 // restoreBackup commits a restore, and lists its changes unless they were shown before.
