@@ -1,14 +1,13 @@
 package fsm
 
 import (
-	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"time"
 	"unicode/utf8"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/strictjson"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -107,7 +106,7 @@ func decode(data []byte) (Command, digest, error) {
 		return Command{}, digest{}, tooLarge(len(data), MaxCommandSize)
 	}
 	var e envelope
-	if err := strictJSON(data, &e); err != nil {
+	if err := strictjson.Decode(data, &e); err != nil {
 		var other struct{ V int }
 		if json.Unmarshal(data, &other) == nil && other.V != Version {
 			return Command{}, digest{}, unsupported(other.V)
@@ -191,19 +190,6 @@ func (c Command) check() error {
 	errs = append(errs, c.Only.Validate(), c.Team.Validate())
 	if err := errors.Join(errs...); err != nil {
 		return reject(Invalid, err)
-	}
-	return nil
-}
-
-// strictJSON decodes exactly one value. Unknown fields are errors.
-func strictJSON(data []byte, v any) error {
-	dec := json.NewDecoder(bytes.NewReader(data))
-	dec.DisallowUnknownFields()
-	if err := dec.Decode(v); err != nil {
-		return err
-	}
-	if _, err := dec.Token(); err != io.EOF {
-		return errors.New("unexpected data after the end")
 	}
 	return nil
 }

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/strictjson"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -67,7 +68,7 @@ func row[R Request](k kind) kind {
 	k.is = func(r Request) bool { _, ok := r.(R); return ok }
 	k.decode = func(data []byte) (Request, error) {
 		var r R
-		err := strictJSON(data, &r)
+		err := strictjson.Decode(data, &r)
 		return r, err
 	}
 	return k

@@ -11,6 +11,7 @@ import (
 	"io"
 	"iter"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/strictjson"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -186,7 +187,7 @@ func (l *lineReader) next(v any) error {
 	}
 	l.hash.Write(l.scanner.Bytes())
 	l.hash.Write([]byte{'\n'})
-	if err := strictJSON(l.scanner.Bytes(), v); err != nil {
+	if err := strictjson.Decode(l.scanner.Bytes(), v); err != nil {
 		return fmt.Errorf("line %d: %w", l.number, err)
 	}
 	return nil

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/strictjson"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -126,7 +127,7 @@ func (p part) apply(s State, c Command, result *Result) (State, error) {
 		return s, reject(NotStaged, fmt.Errorf("part %d of the table arrived, but only %d parts are present: earlier parts were lost, or dropped to make room", p.Number, len(g.pieces)))
 	case p.Number == len(g.pieces):
 		next := piece{Continues: p.Continues, Data: p.Data}
-		if err := strictJSON(p.Services, &next.Services); err != nil {
+		if err := strictjson.Decode(p.Services, &next.Services); err != nil {
 			return s, fmt.Errorf("decode part %d of the table: %w", p.Number, err)
 		}
 		if err := s.checkLevel(Replace{Services: next.Services}.level()); err != nil {

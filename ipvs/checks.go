@@ -7,6 +7,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/strictjson"
 )
 
 // Checks are the definitions of a table's health checks, sorted by name. The document form is an
@@ -73,7 +75,7 @@ func (c Checks) MarshalJSON() ([]byte, error) {
 // UnmarshalJSON reads an object with the names as keys. Unknown fields are errors.
 func (c *Checks) UnmarshalJSON(b []byte) error {
 	var byName map[string]Check
-	if err := strictJSON(b, &byName); err != nil {
+	if err := strictjson.Decode(b, &byName); err != nil {
 		return fmt.Errorf("checks: %w", err)
 	}
 	list := make(Checks, 0, len(byName))

@@ -4,6 +4,8 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/netip"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/strictjson"
 )
 
 // DaemonState is the role of a connection-sync daemon, with the kernel's numbers
@@ -118,7 +120,7 @@ func (s Sync) MarshalJSON() ([]byte, error) { return json.Marshal(s.document()) 
 // UnmarshalJSON reads the document form; unknown fields are errors.
 func (s *Sync) UnmarshalJSON(b []byte) error {
 	var doc syncDocument
-	if err := strictJSON(b, &doc); err != nil {
+	if err := strictjson.Decode(b, &doc); err != nil {
 		return err
 	}
 	*s = Sync{Disabled: doc.Enabled != nil && !*doc.Enabled, Group: doc.Group, Group6: doc.Group6, Port: doc.Port, TTL: doc.TTL, MaxLen: doc.MaxLen}

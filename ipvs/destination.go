@@ -1,12 +1,12 @@
 package ipvs
 
 import (
-	"bytes"
-	"encoding/json"
 	"fmt"
 	"net/netip"
 	"slices"
 	"strings"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/strictjson"
 )
 
 // Forward is a forwarding method, with the kernel's numbers (linux/ip_vs.h,
@@ -127,7 +127,7 @@ var DefaultDestination = Destination{Forward: DRoute, Weight: 1}
 func (d *Destination) UnmarshalJSON(b []byte) error {
 	type plain Destination
 	p := plain(DefaultDestination)
-	if err := strictJSON(b, &p); err != nil {
+	if err := strictjson.Decode(b, &p); err != nil {
 		return err
 	}
 	*d = Destination(p)
@@ -145,12 +145,6 @@ func compareAddrPort(a, b netip.AddrPort) int {
 		return c
 	}
 	return int(a.Port()) - int(b.Port())
-}
-
-func strictJSON(b []byte, v any) error {
-	dec := json.NewDecoder(bytes.NewReader(b))
-	dec.DisallowUnknownFields()
-	return dec.Decode(v)
 }
 
 func enumName[T ~uint8 | ~uint16 | ~uint32](kind string, names []string, v T) string {

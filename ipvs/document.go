@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/strictjson"
 )
 
 // Document is the exchange format of a whole table: in table files, API requests, log entries
@@ -186,7 +188,7 @@ func (t Table) MarshalJSON() ([]byte, error) { return json.Marshal(t.Document())
 // UnmarshalJSON reads and validates the document form; unknown fields are errors.
 func (t *Table) UnmarshalJSON(b []byte) error {
 	var doc Document
-	if err := strictJSON(b, &doc); err != nil {
+	if err := strictjson.Decode(b, &doc); err != nil {
 		return err
 	}
 	table, err := doc.Table()

@@ -8,6 +8,8 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/strictjson"
 )
 
 // A Group is a set of virtual addresses with an owner of its own, or one that routers send to several directors at once
@@ -141,7 +143,7 @@ func (g *Groups) UnmarshalJSON(b []byte) error {
 			groupDocument
 			VIPs []json.RawMessage `json:"vips"` // so that an error can name the element
 		}
-		if err := strictJSON(byName[name], &doc); err != nil {
+		if err := strictjson.Decode(byName[name], &doc); err != nil {
 			return fmt.Errorf("groups.%s: %w", name, err)
 		}
 		one, err := isOther(doc.Serve, "all", "one")

@@ -3,6 +3,8 @@ package ipvs
 import (
 	"cmp"
 	"encoding/json"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/strictjson"
 )
 
 // List is an immutable list. Unlike a slice it is comparable. The zero value is empty.
@@ -41,7 +43,7 @@ func (l List[T]) MarshalJSON() ([]byte, error) { return []byte(cmp.Or(l.text, "[
 // UnmarshalJSON reads an array. Unknown fields are errors.
 func (l *List[T]) UnmarshalJSON(b []byte) error {
 	var items []T
-	if err := strictJSON(b, &items); err != nil {
+	if err := strictjson.Decode(b, &items); err != nil {
 		return err
 	}
 	*l = ListOf(items...)

@@ -9,6 +9,8 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/strictjson"
 )
 
 // VIP is a virtual address, which only one director holds. It is comparable.
@@ -29,7 +31,7 @@ func (v *VIP) UnmarshalJSON(b []byte) error {
 		Routes  List[Route] `json:"routes"`
 		Rules   List[Rule]  `json:"rules"`
 	}
-	if err := strictJSON(b, &doc); err != nil {
+	if err := strictjson.Decode(b, &doc); err != nil {
 		return err
 	}
 	prefix, err := ParsePrefix(doc.Address)
@@ -141,7 +143,7 @@ func (v *VIPs) UnmarshalJSON(b []byte) error {
 	if b[0] != '[' {
 		return errors.New("vips: must be auto or a list of addresses")
 	}
-	if err := strictJSON(b, &list); err != nil {
+	if err := strictjson.Decode(b, &list); err != nil {
 		return fmt.Errorf("vips: %w", err)
 	}
 	*v = VIPs{Listed: true, List: list}

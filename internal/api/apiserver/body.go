@@ -1,7 +1,6 @@
 package apiserver
 
 import (
-	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -11,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/strictjson"
 )
 
 // readBody returns the body of a request. noun says what it is, for the refusal of one that is too large.
@@ -42,20 +42,15 @@ const emptyBody = "the request body is empty"
 
 // decode reads the only JSON value in data into v.
 func decode(data []byte, v any) error {
-	dec := json.NewDecoder(bytes.NewReader(data))
-	dec.DisallowUnknownFields()
-
-	switch err := dec.Decode(v); {
+	switch err := strictjson.Decode(data, v); {
 	case errors.Is(err, io.EOF):
 		return errors.New(emptyBody)
+	case errors.Is(err, strictjson.ErrTrailing):
+		return errors.New("request body: more than one JSON value")
 	case err != nil && len(data) <= api.MaxRequest: // place decodes its data several times
 		return errors.New("request body: " + place(v, data) + withoutStructs(err))
 	case err != nil:
 		return errors.New("request body: " + withoutStructs(err))
-	}
-
-	if _, err := dec.Token(); !errors.Is(err, io.EOF) {
-		return errors.New("request body: more than one JSON value")
 	}
 	return nil
 }

@@ -102,7 +102,7 @@ var importRules = []struct {
 	why                         string
 }{
 	{
-		packages: `^/ipvs(/|$)`, forbidden: `^/|^[^/]*\.`, except: `^/ipvs(/|$)|/go-immutable-radix/|/golang-lru/`,
+		packages: `^/ipvs(/|$)`, forbidden: `^/|^[^/]*\.`, except: `^/ipvs(/|$)|^/internal/strictjson$|/go-immutable-radix/|/golang-lru/`,
 		why: "programs that only handle tables import it",
 	},
 	{
@@ -110,7 +110,7 @@ var importRules = []struct {
 		why: "it is a library, independent of the cluster",
 	},
 	{
-		packages: `^/fsm(/|$)`, forbidden: `^/`, except: `^/(fsm|ipvs|internal/model/(access|feature|machine|slot))(/|$)`,
+		packages: `^/fsm(/|$)`, forbidden: `^/`, except: `^/(fsm|ipvs|internal/strictjson|internal/model/(access|feature|machine|slot))(/|$)`,
 		why: "every member must apply an entry in the same way, whatever its host",
 	},
 	{
