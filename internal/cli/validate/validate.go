@@ -5,6 +5,7 @@ package validate
 import (
 	"errors"
 	"slices"
+	"sync"
 
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
@@ -57,6 +58,12 @@ var notChecked = map[string]string{
 
 // Files checks files, which are of the given kind. It merges the tables, as apply does.
 func Files(kind string, files []configs.TableFile) Report {
+	// Files that make a valid table are no configurations, and IsConfig would parse them once more.
+	asTable := sync.OnceValue(func() Result { return table(files) })
+	if kind == Auto && asTable().Valid {
+		kind = Table
+	}
+
 	var r Report
 	var tables []configs.TableFile
 	for _, f := range files {
@@ -66,7 +73,12 @@ func Files(kind string, files []configs.TableFile) Report {
 			tables = append(tables, f)
 		}
 	}
-	if len(tables) > 0 {
+
+	switch len(tables) {
+	case 0:
+	case len(files):
+		r.Results = append(r.Results, asTable())
+	default:
 		r.Results = append(r.Results, table(tables))
 	}
 	r.Valid = !slices.ContainsFunc(r.Results, func(one Result) bool { return !one.Valid })
