@@ -121,6 +121,18 @@ func TestAMachineInManyServicesIsAddedWithAWholeTable(t *testing.T) {
 	}
 }
 
+func TestChangesThatFitNoLogEntryAreNotSent(t *testing.T) {
+	const services = 3000
+	c := newCLI(t)
+	c.must(manyServices(1, services), "apply", "-f", "-")
+	c.agent.writes = nil
+
+	c.must("", "server", "add", "--like", "10.9.0.21", "10.9.0.23")
+	if w := c.agent.writes; len(w) != 1 || w[0].Replace == nil || c.agent.table.Destinations() != 2*services {
+		t.Errorf("%d writes led to %d destinations", len(w), c.agent.table.Destinations())
+	}
+}
+
 func TestTheCommandExpandsANameForAnOlderAgent(t *testing.T) {
 	c := newCLI(t)
 	c.must(siteTable, "apply", "-f", "-")

@@ -3,12 +3,14 @@ package table
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
 
 	"github.com/spf13/cobra"
 
+	"github.com/ipvs-ha/ipvs-ha/fsm"
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
 	"github.com/ipvs-ha/ipvs-ha/internal/api/apiclient"
 	"github.com/ipvs-ha/ipvs-ha/internal/cli/nodefiles"
@@ -53,9 +55,12 @@ func findMachine(ctx context.Context, client *apiclient.Client, text string) (fo
 
 // write commits changes of the table that m was found in, as one revision.
 func (m foundMachine) write(ctx context.Context, o *session.Options, cmd *cobra.Command, client *apiclient.Client, changes []ipvs.Change, detail string) error {
-	err := o.WriteWith(ctx, cmd, client, api.Write{Changes: changes, IfRevision: &m.revision}, detail)
-	if api.KindOf(err) != api.TooLarge {
-		return err
+	// The agent would rehearse the changes before it finds them too large. Its log entry has more than this one.
+	if _, err := (fsm.Command{ID: "size", Request: fsm.Edit(changes)}).Encode(); !errors.Is(err, fsm.ErrTooLarge) {
+		err := o.WriteWith(ctx, cmd, client, api.Write{Changes: changes, IfRevision: &m.revision}, detail)
+		if api.KindOf(err) != api.TooLarge {
+			return err
+		}
 	}
 
 	// Only a whole table may be larger than a log entry.
