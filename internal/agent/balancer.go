@@ -232,7 +232,7 @@ func openBalancer(ctx context.Context, settings *notify.Value[configs.Config], o
 	b.explainer = why.New(why.Config{
 		Name: cfg.Node, Replica: r, Role: current, Path: b.path, Checker: b.checker, Others: b.others,
 		Counter: counter, OnHost: k.onHost(), Faults: b.director.Faults, Groups: b.director.Groups, Timeouts: k.ipvs.Timeouts,
-		Evictable: b.connections.Evictable,
+		Evictable: b.connections.Evictable, Connections: b.connections.Peek,
 	})
 	return b, nil
 }

@@ -1,7 +1,9 @@
 package why
 
 import (
+	"context"
 	"errors"
+	"fmt"
 	"net"
 	"net/netip"
 	"slices"
@@ -16,6 +18,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
 	"github.com/ipvs-ha/ipvs-ha/internal/dataplane/vip"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
+	"github.com/ipvs-ha/ipvs-ha/syncd/conns"
 )
 
 // shop is a service with the destinations 10.1.0.21 and 10.1.0.22.
@@ -394,6 +397,33 @@ func TestDiagnosis(t *testing.T) {
 				t.Errorf("%+v\nwant %q and %q", got.Causes[0], tt.message, tt.remedy)
 			}
 		})
+	}
+}
+
+// TestFlowsOfOneClient: the agent's reader has the entries of all clients.
+func TestFlowsOfOneClient(t *testing.T) {
+	table := shop(func(s *ipvs.Service) {
+		s.Persistence = ipvs.Persistence{Timeout: 300, Netmask: netip.MustParseAddr("255.255.255.0")}
+	})
+	at, virtual := netip.MustParseAddrPort, netip.MustParseAddrPort("10.9.0.100:443")
+	e := New(Config{OnHost: true, Connections: func(_ context.Context, each func(*conns.Connection) error) (err error) {
+		for _, c := range []conns.Connection{
+			{Client: at("198.51.100.7:40000"), Server: at("10.1.0.21:443"), State: 1},
+			{Client: at("198.51.100.8:40000"), Server: at("10.1.0.22:443"), State: 1},
+			{Client: at("198.51.100.0:0"), Server: at("10.1.0.21:443"), Flags: conns.Template},
+			{Client: at("198.51.0.0:0"), Server: at("10.1.0.22:443"), Flags: conns.Template},
+			{Client: at("[2001:db8::]:0"), Server: at("10.1.0.22:443"), Flags: conns.Template},
+		} {
+			c.Protocol, c.Virtual = uint8(ipvs.TCP), virtual
+			err = errors.Join(err, each(&c))
+		}
+		return err
+	}})
+
+	got, err := e.flowsOf(t.Context(), table, netip.MustParseAddr("198.51.100.7"))
+	const want = "[10.1.0.21:443 (1 NONE) 10.1.0.21:443 (1 ESTABLISHED)]"
+	if err != nil || len(got) != 1 || fmt.Sprint(got[ipvs.ServiceAt(ipvs.TCP, virtual)]) != want {
+		t.Errorf("%v, %v; want %s", got, err, want)
 	}
 }
 

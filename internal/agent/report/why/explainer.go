@@ -34,6 +34,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/rules/impact"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/kernel"
+	"github.com/ipvs-ha/ipvs-ha/syncd/conns"
 )
 
 // listTime bounds the time that the kernel spends listing its connections.
@@ -54,6 +55,9 @@ type Config struct {
 
 	Timeouts  func(context.Context) (ipvs.Timeouts, error) // of this host's kernel
 	Evictable func() int                                   // conntrack entries that count as room
+
+	// Connections is conns.Table.Peek.
+	Connections func(context.Context, func(*conns.Connection) error) error
 }
 
 // An Explainer answers the question on a director.
@@ -256,10 +260,20 @@ func (e *Explainer) flowsOf(ctx context.Context, t ipvs.Table, client netip.Addr
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
-	ctx, cancel := context.WithTimeout(ctx, listTime)
-	defer cancel()
+
 	f := flows{table: t, client: client, found: map[flowKey]flow{}}
-	err := kernel.ClientConnections(ctx, client, f.add)
+	reading, cancel := context.WithTimeout(ctx, listTime)
+	defer cancel()
+	err := e.cfg.Connections(reading, f.pick)
+
+	// Without BPF, that reader gives up early on a slow list. An operator waits longer, and can use a part of the list.
+	if err != nil && reading.Err() == nil {
+		listing, cancel := context.WithTimeout(ctx, listTime)
+		defer cancel()
+		clear(f.found)
+		err = kernel.ClientConnections(listing, client, f.add)
+	}
+
 	switch {
 	case errors.Is(err, context.DeadlineExceeded):
 		err = fmt.Errorf("the kernel has too many connections to list them within %s", listTime)

@@ -63,7 +63,15 @@ type flowKey struct {
 	template        bool
 }
 
-// add adds a connection of the client, or a template of a network that contains the client.
+// pick passes the client's connections and all templates to add.
+func (f *flows) pick(c *conns.Connection) error {
+	if c.Client.Addr() == f.client || c.Client.Port() == 0 {
+		f.add(c.Listed())
+	}
+	return nil
+}
+
+// add adds a connection of the client, or a template if it is that of the client's network.
 func (f *flows) add(c ipvs.Connection) {
 	if s := c.Service(f.table); c.Template() && (s == nil || s.Persistence.Client(f.client) != c.Client.Addr()) {
 		return // the kernel keeps invalid templates until they expire
