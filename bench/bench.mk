@@ -1,5 +1,5 @@
 # The benchmarks and campaigns. The Makefile includes this file.
-.PHONY: bench bench-failover bench-native bench-pair bench-overload bench-symptoms bench-packets bench-connections bench-templates bench-measuring bench-idle-vips bench-groups bench-vips bench-order bench-join bench-sync bench-nat bench-nat-pauses bench-deploy bench-persistence bench-anycast bench-agent bench-health campaign campaign-native
+.PHONY: bench bench-failover bench-native bench-pair bench-overload bench-symptoms bench-packets bench-connections bench-templates bench-measuring bench-idle-vips bench-groups bench-vips bench-order bench-join bench-sync bench-nat bench-nat-pauses bench-deploy bench-persistence bench-anycast bench-agent bench-calls bench-health campaign campaign-native
 
 BENCHSTAT := go tool -modfile=tools/benchstat/go.mod benchstat
 
@@ -204,6 +204,14 @@ bench-agent: build guest ## whole agents: changes, a large table, memory, steady
 	IPVS_HA_BENCH_COMMAND='make bench-agent$(if $(PART), PART=$(PART)) MINUTES=$(MINUTES)' IPVS_HA_BENCH_HOST="$(host)" \
 	IPVS_HA_MINUTES=$(MINUTES) $(on-lab) -v -run '^$$' -bench 'BenchmarkAgent$(if $(PART),/$(PART))' -benchtime 1x -timeout 20m \
 		-exec "$(GUEST) --mem 3072 --timeout 1200 $(lab-files) $(keepalived-files) --" ./e2e
+
+# PART: 20_services, 2000_services or 100000_connections. Only the release's columns: OLD=911022f2 PART=old
+bench-calls: override PACE = 0
+bench-calls: build guest ## the time and the instructions of each command and route, in a small, a large and a busy pair; takes OLD; prints a table
+	$(if $(OLD),$(MAKE) $(call release,$(OLD)))
+	IPVS_HA_BENCH_COMMAND='make bench-calls$(call given,PART OLD KERNEL)' IPVS_HA_BENCH_HOST="$(host)" $(with-old) \
+	$(on-lab) -vet=off -v -run '^$$' -bench 'BenchmarkCalls/$(PART)' -benchtime 1x -timeout 1h \
+		-exec '$(GUEST) --boot ip_vs.conn_tab_bits=18 --timeout 1200 $(lab-files) $(if $(OLD),--file $(call release,$(OLD))) --' ./e2e
 
 # Parts: exit, blocked, cut_off, return, schedulers, failover. The rest runs on this host, which should be
 # otherwise idle: 10,000 checks a second for MINUTES, in four parts. Rows of the table come last.
