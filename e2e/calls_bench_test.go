@@ -28,10 +28,10 @@ var userCalls = []string{
 	"service delete tcp://10.9.0.100:999", "server add --like rs2 --name rs3 10.9.0.23", "server delete rs3",
 	"server drain $MACHINE", "GET /v1/drains/connections?address=$SERVER", "server undrain $MACHINE",
 	"backup second.backup", "restore second.backup --dry-run", "restore first.backup --yes",
-	"token create anna --role read --address 10.9.0.11:9443", "token list", "reload", "turn --config $CONFIG -- true",
+	"token create anna --role read --address 10.9.0.11:9443", "token list", "reload",
 	"GET /v1/status", "GET /v1/table", "GET /v1/services", "GET /v1/health", "GET /v1/vips", "GET /v1/outages", "GET /v1/timeline",
 	"GET /v1/stream", "GET /v1/openapi.yaml", "GET /metrics",
-	"transfer $STANDBY",
+	"turn --config $CONFIG -- true", "transfer $NODE", // the first moves the VIPs away, and the second back
 }
 
 // A callSite is what a pair has while it is called.
@@ -90,7 +90,7 @@ func (s callSite) measure(b *testing.B, program string) (cells []string) {
 
 	dir := s.writeCallFiles(b)
 	names := strings.NewReplacer(
-		"$SERVICE", "tcp://"+service.String(), "$SERVER", server, "$MACHINE", machine, "$STANDBY", standby.name, "$CONFIG", active.dir+".yaml",
+		"$SERVICE", "tcp://"+service.String(), "$SERVER", server, "$MACHINE", machine, "$NODE", active.name, "$CONFIG", active.dir+".yaml",
 	)
 	agents := func() time.Duration { return active.processorTime() + standby.processorTime() }
 	for _, call := range userCalls {
