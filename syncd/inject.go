@@ -117,14 +117,14 @@ func (i *Injector) Send(message []byte) error {
 func memory(size int) int { return max(size*7/4, 2304) }
 
 // Ready returns at once if the daemon's socket has room for a message of that size, and otherwise when
-// the daemon has read all messages. If size is 0, it always waits until then. It returns an error
-// if the daemon does not read them within a second, or when ctx ends.
+// the daemon has read all messages. If size is 0, it always waits until then, also for those of other senders.
+// It returns an error if the daemon does not read them within a second, or when ctx ends.
 //
 // The kernel processes the packets of a socket in order. After the last message, Ready therefore
 // sends a mark, which another socket receives, and which the daemon ignores. Without it, packets may
 // still be in flight while the daemon's socket is empty.
 func (i *Injector) Ready(ctx context.Context, size int) error {
-	if i.waits == 0 || size > 0 && i.waits+memory(size) <= burst {
+	if size > 0 && (i.waits == 0 || i.waits+memory(size) <= burst) {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)

@@ -74,7 +74,8 @@ func (s *Sync) HandOverSlot(ctx context.Context, id slot.ID, next string, limit 
 		moving := part{s, func(_ ipvs.Table, c *conns.Connection) bool { return moves(c) }}
 		if !s.sender.CanFlush(next) {
 			given := s.give(ctx, next, moving, limit)
-			return s.flushTranslations(ctx, next) && given
+			translated := !s.replica.Merged().UsesSNAT() || s.drainTranslations(ctx) && s.sender.Confirm(ctx, next)
+			return translated && given
 		}
 		// The handshakes come first, because the daemon sends those that complete meanwhile.
 		given := s.give(ctx, next, conns.Opening(moving), limit/2)
@@ -90,7 +91,7 @@ func inSlots(t ipvs.Table, m *slot.Map, slots slot.Set) func(*conns.Connection) 
 	}
 }
 
-// Flush makes the master daemon send what it holds, and reports whether the node with the id next has confirmed
+// Flush makes the master daemon send what it holds, and reports whether the node with the id next has taken in
 // that, and the translations of source NAT, before ctx ended.
 func (s *Sync) Flush(ctx context.Context, next string) bool {
 	if s.sender == nil {
@@ -100,7 +101,7 @@ func (s *Sync) Flush(ctx context.Context, next string) bool {
 	defer leave()
 	confirmed, _ := one.flush.Ask(ctx, "", func() (bool, error) {
 		connections := s.sender.Flush(ctx, next)
-		return s.flushTranslations(ctx, next) && connections, nil
+		return s.drainTranslations(ctx) && s.sender.Confirm(ctx, next) && connections, nil
 	})
 	return confirmed
 }

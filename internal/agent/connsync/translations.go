@@ -69,9 +69,9 @@ func (s *Sync) StandBy(standby bool) { s.translations.StandBy(standby) }
 // Arriving begins a planned move to this host. It does not block.
 func (s *Sync) Arriving() { s.translations.Arrive() }
 
-// flushTranslations reports whether the node with the id next has confirmed all translations so far before ctx ended.
-func (s *Sync) flushTranslations(ctx context.Context, next string) bool {
-	return !s.replica.Merged().UsesSNAT() || s.translations.Drain(ctx) && s.sender.Confirm(ctx, next)
+// drainTranslations reports whether all translations so far were on their way before ctx ended.
+func (s *Sync) drainTranslations(ctx context.Context) bool {
+	return !s.replica.Merged().UsesSNAT() || s.translations.Drain(ctx)
 }
 
 // Evictable returns the number of conntrack entries that count as room; see natsync.Keeper.Evictable.

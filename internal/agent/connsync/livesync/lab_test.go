@@ -15,6 +15,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
 	"github.com/ipvs-ha/ipvs-ha/internal/linux/quiet"
 	"github.com/ipvs-ha/ipvs-ha/internal/model/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/syncd"
 	"github.com/ipvs-ha/ipvs-ha/syncd/conns"
@@ -51,6 +52,8 @@ type host struct {
 	deaf, firewalled, down bool
 	frozen                 bool // it accepts links, and reads nothing
 	unplugged              bool // its backup daemon's interface is gone
+
+	behind time.Duration // how long its backup daemon needs to read what has arrived
 }
 
 // A pipe is a Capture or a Listener.
@@ -247,7 +250,14 @@ func (h *host) Injector(ipvs.Daemon) (conns.Daemon, error) { return h, nil }
 func (h *host) Close() error                               { return nil }
 func (h *host) Send(m []byte) error                        { h.lab.do(func() { h.arrive(m) }); return nil }
 
-func (h *host) Ready(context.Context, int) error { return nil }
+func (h *host) Ready(ctx context.Context, size int) error {
+	var behind time.Duration
+	h.lab.do(func() { behind = h.behind })
+	if size == 0 && behind > 0 && !notify.Sleep(ctx, behind) {
+		return ctx.Err()
+	}
+	return nil
+}
 
 func (h *host) Listener(ipvs.Daemon) (Listener, error) {
 	p := newPipe(func() { h.lab.do(func() { h.listener = nil }) })

@@ -367,3 +367,20 @@ func TestReach(t *testing.T) {
 		}
 	})
 }
+
+// TestConfirmWaitsForTheDaemon: the heir must have the records in its kernel, and not only in the daemon's socket.
+func TestConfirmWaitsForTheDaemon(t *testing.T) {
+	for behind, want := range map[time.Duration]time.Duration{0: 0, 7 * time.Millisecond: 7 * time.Millisecond, time.Hour: maxDaemonWait} {
+		synctest.Test(t, func(t *testing.T) {
+			l := newLab(t, "eth0", ipvs.Sync{})
+			l.hosts["d2"].behind = behind
+			l.hosts["d2"].receiver.Translations = func([]byte) {}
+			l.start()
+
+			began := time.Now()
+			if confirmed := l.Confirm(t.Context(), "d2"); !confirmed || time.Since(began) != want {
+				t.Errorf("with a daemon that is %v behind: confirmed: %t, after %v, want %v", behind, confirmed, time.Since(began), want)
+			}
+		})
+	}
+}

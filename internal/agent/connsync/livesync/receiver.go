@@ -18,6 +18,9 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/syncd/conns"
 )
 
+// maxDaemonWait limits how long a mark holds up its link, and with it a planned move.
+const maxDaemonWait = 100 * time.Millisecond
+
 var errNoBackup = errors.New("its backup daemon is not running")
 
 // A Receiver gives streamed messages to this host's backup daemon, and confirms the probes that reach the daemon
@@ -200,6 +203,7 @@ func (r *Receiver) receive(ctx context.Context, c *caller, w *wire) error {
 			r.Translations(content)
 		case k == kindMark && len(content) == 1:
 			r.Translations(nil)
+			r.awaitDaemon(ctx)
 			select {
 			case c.heard <- confirmation{kindMark, content[0]}:
 			default: // the link has stalled
@@ -284,6 +288,19 @@ func (r *Receiver) feed(ctx context.Context, message []byte) error {
 	defer r.mu.Unlock()
 	r.heard = time.Now()
 	return nil
+}
+
+// awaitDaemon waits until the daemon has read the messages that have reached it. On a busy host, its thread can be many
+// milliseconds behind the confirmation of a probe.
+func (r *Receiver) awaitDaemon(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, maxDaemonWait)
+	defer cancel()
+
+	r.feeding.Lock()
+	defer r.feeding.Unlock()
+	if r.sockets != nil {
+		_ = r.sockets.injector.Ready(ctx, 0) // feed reports a daemon that reads nothing
+	}
 }
 
 // open opens the sockets, unless they are current. The caller holds r.feeding.

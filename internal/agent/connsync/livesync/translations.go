@@ -26,7 +26,8 @@ func (s *Sender) eachLink(do func(*link)) {
 	}
 }
 
-// Confirm reports whether the director with that id has applied the translations so far before ctx ended.
+// Confirm reports whether the director with that id has applied the translations so far before ctx ended. It first lets its
+// backup daemon read the messages that have arrived.
 func (s *Sender) Confirm(ctx context.Context, id string) bool {
 	current := s.session.Load()
 	if current == nil {
