@@ -43,7 +43,6 @@ const (
 // TestPlannedMovesAnswerEveryQuery makes transfers, drains and stops, while clients open 300 UDP flows a second.
 func TestPlannedMovesAnswerEveryQuery(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Paced, testenv.Full)
-	netlab.HurryPackets(t)
 	const snat = "services:" + queryServices
 	for _, c := range []struct {
 		name, table, group string
@@ -101,6 +100,7 @@ type queries struct {
 // newQueries starts the servers, and returns when each has answered.
 func (l *lab) newQueries() *queries {
 	l.t.Helper()
+	netlab.HurryPackets(l.t)
 	for _, ns := range l.natServers {
 		for _, port := range []int{53, 54} {
 			conn := netlab.Open(l.net(), ns, func() (*net.UDPConn, error) { return net.ListenUDP("udp", &net.UDPAddr{Port: port}) })

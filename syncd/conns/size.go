@@ -24,7 +24,8 @@ func WantsLargerTable(root fs.FS, release host.Release, mayUseBPF bool) bool {
 	}
 
 	// Without the BPF reader, more buckets would leave the standbys of an older kernel with fewer connections.
-	return listsQuickly(release) || mayUseBPF && kernelsObstacle(root) == nil && describesModules(root, release)
+	hasReader := mayUseBPF && strconv.IntSize == 64 && kernelsObstacle(root) == nil && describesModules(root, release)
+	return listsQuickly(release) || hasReader
 }
 
 // listsQuickly reports whether a kernel remembers its place in the hash table between two reads of listFile.

@@ -86,6 +86,8 @@ ipvs-ha rollback brings back the former table, but not the rest.`,
 
 			want, err := tableOfBackup(o, cmd, args[0], restore.File)
 			switch {
+			case api.KindOf(refusal) == api.Refused && errors.Is(err, errors.ErrUnsupported): // a newer agent may have read it
+				return refusal
 			case err != nil || refusal != nil:
 				return cmp.Or(err, refusal)
 			case dryRun:

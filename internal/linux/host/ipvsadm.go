@@ -3,8 +3,9 @@ package host
 import (
 	"bytes"
 	"io/fs"
-	"regexp"
 	"slices"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/text/lazy"
 )
 
 // IPVSAdmUnit is the name of the service that the distributions' packages of ipvsadm contain.
@@ -57,12 +58,12 @@ func FindIPVSAdmService(root fs.FS) *IPVSAdmService {
 	return &IPVSAdmService{loadsAndClears, doNotStop + ", but run: systemctl disable ipvsadm && systemctl mask ipvsadm"}
 }
 
-var assignment = regexp.MustCompile(`(?m)^\s*(?:export\s+)?(\w+)=["']?(\w*)`)
+var assignment = lazy.MustCompile(`(?m)^\s*(?:export\s+)?(\w+)=["']?(\w*)`)
 
 // debianService judges the settings of Debian's service, which reads them again when it stops.
 func debianService(settings string) *IPVSAdmService {
 	values := map[string]string{}
-	for _, found := range assignment.FindAllStringSubmatch(settings, -1) {
+	for _, found := range assignment().FindAllStringSubmatch(settings, -1) {
 		values[found[1]] = found[2]
 	}
 

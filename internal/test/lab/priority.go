@@ -89,7 +89,8 @@ func RealTime(t testing.TB) {
 	})
 }
 
-// HurryPackets lets a guest's kernel deliver packets before any process runs. On another machine, it does nothing.
+// HurryPackets lets a guest's kernel deliver packets before any process runs, until the test ends. On another machine, it
+// does nothing.
 //
 // While ksoftirqd waits for the processor, Linux 6.1 leaves all packets to it. After [Hurry], one busy agent would
 // therefore stop the network of all hosts for over 100 ms, which looks like an outage.
@@ -111,5 +112,6 @@ func HurryPackets(t testing.TB) {
 		if err := unix.SchedSetAttr(id, &unix.SchedAttr{Policy: unix.SCHED_FIFO, Priority: 1}, 0); err != nil {
 			t.Fatalf("raise the priority of ksoftirqd: %v", err)
 		}
+		t.Cleanup(func() { _ = unix.SchedSetAttr(id, &unix.SchedAttr{Policy: unix.SCHED_NORMAL}, 0) }) // the same call has just worked
 	}
 }

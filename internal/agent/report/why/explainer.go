@@ -262,16 +262,17 @@ func (e *Explainer) flowsOf(ctx context.Context, t ipvs.Table, client netip.Addr
 	}
 
 	f := flows{table: t, client: client, found: map[flowKey]flow{}}
-	reading, cancel := context.WithTimeout(ctx, listTime)
+	ctx, cancel := context.WithTimeout(ctx, listTime)
 	defer cancel()
+	reading, stopReading := context.WithTimeout(ctx, listTime*2/3)
+	defer stopReading()
 	err := e.cfg.Connections(reading, f.pick)
 
-	// Without BPF, that reader gives up early on a slow list. An operator waits longer, and can use a part of the list.
-	if err != nil && reading.Err() == nil {
-		listing, cancel := context.WithTimeout(ctx, listTime)
-		defer cancel()
+	// That reader may wait for its BPF program, and without one gives up early on a slow list. An operator waits longer, and
+	// can use a part of the list.
+	if err != nil && ctx.Err() == nil {
 		clear(f.found)
-		err = kernel.ClientConnections(listing, client, f.add)
+		err = kernel.ClientConnections(ctx, client, f.add)
 	}
 
 	switch {
